@@ -130,7 +130,7 @@ enum Command {
     Group(ClusterCommand<group::Command>),
     /// Show how far consumer and share groups are behind.
     Lag(lag::Arguments),
-    /// List, show, register, check and delete schemas.
+    /// List, show, register, check, copy and delete schemas.
     Schema(schema::Arguments),
     /// Send the dead letters of a share group back for another attempt.
     Redrive(redrive::Arguments),

@@ -62,6 +62,9 @@ pub(super) struct Arguments {
     /// Allow changes in the console [env: KLAMM_ADMIN_WRITE]
     #[arg(long)]
     admin_write: bool,
+    /// Serve a schema registry here, such as :8081 [env: KLAMM_REGISTRY_LISTEN]
+    #[arg(long, value_name = "ADDRESS")]
+    registry_listen: Option<String>,
     /// Set a broker setting by its name in server.properties [repeatable]
     #[arg(long = "override", value_name = "NAME=VALUE")]
     overrides: Vec<String>,
@@ -76,6 +79,9 @@ impl Arguments {
         // Users of the library build `Flags` as a literal, so it cannot get another field.
         if self.admin_write {
             environment.override_native("KLAMM_ADMIN_WRITE", "true");
+        }
+        if let Some(address) = &self.registry_listen {
+            environment.override_native("KLAMM_REGISTRY_LISTEN", address);
         }
         BrokerConfig::load_in(&environment, self.config.as_deref(), &self.flags())
     }

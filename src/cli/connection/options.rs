@@ -38,6 +38,11 @@ pub struct ConnectionOptions {
 }
 
 impl ConnectionOptions {
+    /// The options that select nothing but a profile.
+    pub(crate) fn for_profile(name: &str) -> ConnectionOptions {
+        ConnectionOptions { profile: Some(name.into()), ..ConnectionOptions::default() }
+    }
+
     /// The name of the profile in use.
     pub(crate) fn profile(&self) -> String {
         self.profile.clone().unwrap_or_else(profile_files::current)

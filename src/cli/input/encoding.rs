@@ -18,7 +18,7 @@ const OPTIONS: [&str; 2] = ["--key-schema", "--schema"];
 const SHOWN_CHARACTERS: usize = 80;
 
 /// The option that names a schema registry.
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, Debug, Default)]
 pub struct RegistryOption {
     /// Use the schema registry at this URL [env: KLAMM_SCHEMA_REGISTRY]
     #[arg(long, alias = "schema-registry", value_name = "URL", help_heading = SCHEMAS)]
@@ -135,6 +135,10 @@ impl EncodingOptions {
 }
 
 impl Encoders {
+    pub(crate) fn encodes(&self, part: Part) -> bool {
+        self.by_part[part as usize].is_some()
+    }
+
     /// Whether values must be JSON.
     pub(crate) fn expects_json(&self) -> bool {
         self.by_part[1].as_ref().is_some_and(|encoder| !encoder.takes_a_string())

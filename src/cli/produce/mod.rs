@@ -8,6 +8,7 @@
 mod dates;
 mod delivery_time;
 mod quotes;
+mod subjects;
 mod table;
 
 use super::connection::suggestions::similar_topic;
@@ -32,6 +33,7 @@ use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
+use subjects::SubjectCheck;
 use table::{TableError, TableOptions};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -138,8 +140,15 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         arguments.delivery.check_retention(cluster, &arguments.topic).await;
         let timestamps = if arguments.json { TimestampCheck::for_topic(cluster, &arguments.topic).await } else { None };
         let is_typed = arguments.files.is_empty() && io::stdin().is_terminal();
-        let input =
-            Input { arguments, headers, encoders, timestamps, progress: (!is_typed).then(|| Progress::new(None)) };
+        let subjects = SubjectCheck::new(cluster.settings(), &arguments.topic, &encoders);
+        let input = Input {
+            arguments,
+            headers,
+            encoders,
+            subjects,
+            timestamps,
+            progress: (!is_typed).then(|| Progress::new(None)),
+        };
         let produced = input.produce_all(&mut producer).await;
         if matches!(produced, Err(Failure::Client(Error::Usage(_)))) {
             // The records before the invalid one are written, so the user can continue from there.
@@ -174,6 +183,7 @@ struct Input<'a> {
     /// The headers of all records.
     headers: Vec<(&'a str, Option<&'a [u8]>)>,
     encoders: Encoders,
+    subjects: SubjectCheck<'a>,
     timestamps: Option<TimestampCheck>,
     progress: Option<Progress>,
 }
@@ -336,6 +346,7 @@ impl Input<'_> {
         decodings: &[Option<Decoding>; 2],
     ) -> Result<(), Failure> {
         self.timestamps.iter().for_each(|timestamps| timestamps.check(message.timestamp));
+        self.subjects.check(&message);
         self.progress.iter().for_each(|progress| progress.add(1));
         self.encoders.check_headers(message.headers)?;
         let [key, value] = self.encoders.encode([message.key, message.value], decodings)?;

@@ -1,23 +1,24 @@
 //! `klamm schema`: the subjects of Klamm's registry, or of any other with Confluent's API.
 
+mod check;
+mod contents;
+mod copy;
+mod file;
 mod tunnel;
 
 pub(crate) use tunnel::built_in_registry;
 
-use super::{ClusterCommand, Confirmation, run_to_end};
+use super::{ClusterCommand, Confirmation, ConnectionOptions, run_to_end};
 use crate::input::encoding::RegistryOption;
 use crate::output::{Output, Table, cells, report_done};
-use crate::tools::schema::{Error, Registry, path_segment};
-use crate::{FAILED, Failure, printable, usage};
+use crate::tools::schema::{Error, Registry, RegistryConfig, path_segment};
+use crate::{Failure, printable, usage};
 use clap::{Args, Subcommand};
+use file::NewSchema;
+use klamm_registry::LEVELS;
 use serde_json::{Value, json};
-use std::io::{self, IsTerminal, Read, Write};
-use std::path::PathBuf;
+use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
-
-/// More than any registry takes.
-const FILE_BYTES_MAX: u64 = 8 << 20;
-const NO_SUBJECT: u64 = 40401;
 
 /// Arguments of `klamm schema`.
 #[derive(Args, Clone, Debug)]
@@ -45,10 +46,35 @@ enum Command {
         #[arg(id = "number", value_name = "VERSION", default_value = "latest")]
         version: String,
     },
-    /// Add a version to a subject, and print the id of its schema.
+    /// Add a version to a subject, with the files that it imports, and print its id.
     Register(NewSchema),
     /// Test whether a subject would accept a schema; exit with 1 if not.
-    Check(NewSchema),
+    Check {
+        #[command(flatten)]
+        new: NewSchema,
+        /// Also exit with 1 if the subject does not exist.
+        #[arg(long)]
+        require_subject: bool,
+    },
+    /// Show or set the compatibility level of a subject.
+    Level {
+        /// Name of the subject.
+        subject: String,
+        /// The new level.
+        #[arg(value_parser = LEVELS, ignore_case = true)]
+        level: Option<String>,
+    },
+    /// Copy all subjects to another registry, with their IDs, versions and levels.
+    #[command(
+        after_help = "Each registry is a profile, or a URL that can contain USER:PASSWORD@. A conflict stops the copy
+before it writes. A target with other subjects keeps its global level."
+    )]
+    Copy {
+        /// Registry to read.
+        source: String,
+        /// Registry to write [default: that of the other commands]
+        target: Option<String>,
+    },
     /// Delete a subject or one version. Its schemas still decode records.
     Delete {
         /// Name of the subject.
@@ -64,38 +90,37 @@ enum Command {
     },
 }
 
-#[derive(Args, Clone, Debug)]
-struct NewSchema {
-    /// Name of the subject, such as orders-value.
-    subject: String,
-    /// File with the schema.
-    file: PathBuf,
-    /// Format of the schema [default: by the file's ending, .avsc, .proto or .json]
-    #[arg(long = "type", value_name = "FORMAT", value_parser = ["avro", "protobuf", "json"], ignore_case = true)]
-    format: Option<String>,
-    /// Take the type, import or $ref with this name from another subject [repeatable]
-    #[arg(long, value_name = "NAME=SUBJECT:VERSION", value_parser = parse_reference)]
-    reference: Vec<Value>,
-    /// Ignore differences in order that have no meaning.
-    #[arg(long)]
-    normalize: bool,
-}
-
 pub(super) fn run(Arguments { call, registry }: &Arguments) -> ExitCode {
     run_to_end(async {
-        let missing =
-            || usage("the broker has no schema registry. Set listen under [registry], or name one with --registry URL");
-        let registry = registry.open_any(&call.connection.settings()?)?.ok_or_else(missing)?;
+        let own = || open(registry, &call.connection);
         match &call.command {
-            Command::List { subject } => list(&registry, subject.as_deref(), call.output)?,
-            Command::Show { subject, version } => show(&read(&registry, subject, version)?, call.output)?,
+            Command::List { subject } => list(&own()?, subject.as_deref(), call.output)?,
+            Command::Show { subject, version } => show(&read(&own()?, subject, version)?, call.output)?,
             Command::Register(new) => {
                 let mut table = Table::new(&["subject", "id"]);
-                table.row(cells![&*new.subject, new.send(&registry, "", "")?["id"].take()]);
+                table.row(cells![&*new.subject, new.read()?.register(&own()?)?]);
                 call.output.print(&table)?;
             }
-            Command::Check(new) => return check(&registry, new, call.output),
+            Command::Check { new, require_subject } => {
+                let (registry, files) = (own()?, new.read()?);
+                if let Some(absence) = check::absence(&registry, &new.subject)? {
+                    if *require_subject {
+                        return Err(Error::Refused(check::NO_SUBJECT, absence).into());
+                    }
+                    eprintln!(
+                        "klamm: warning: {}. Any valid schema passes; to fail instead, add --require-subject",
+                        printable(absence)
+                    );
+                }
+                return check::run(&registry, &files, call.output);
+            }
+            Command::Level { subject, level } => set_level(&own()?, subject, level.as_deref(), call.output)?,
+            Command::Copy { source, target } => {
+                let (source, target) = (open_named(source)?, target.as_deref().map_or_else(own, open_named)?);
+                call.output.print(&copy::run(&source, &target, None)?)?;
+            }
             Command::Delete { subject, version, permanent, confirmation } => {
+                let registry = own()?;
                 let what =
                     version.map_or(format!("subject {subject}"), |number| format!("version {number} of {subject}"));
                 let effect = if *permanent { "can no longer be decoded" } else { "can still be decoded" };
@@ -112,6 +137,20 @@ pub(super) fn run(Arguments { call, registry }: &Arguments) -> ExitCode {
         }
         Ok(ExitCode::SUCCESS)
     })
+}
+
+fn open(option: &RegistryOption, connection: &ConnectionOptions) -> Result<Registry, Failure> {
+    let missing =
+        || usage("the broker has no schema registry. Set listen under [registry], or name one with --registry URL");
+    option.open_any(&connection.settings()?)?.ok_or_else(missing)
+}
+
+/// The registry at a URL, or that of a profile. Neither gets the login of another.
+fn open_named(name: &str) -> Result<Registry, Failure> {
+    if name.contains([':', '/', '@']) {
+        return Ok(Registry::new(&RegistryConfig { url: name.into(), ..RegistryConfig::default() })?);
+    }
+    open(&RegistryOption::default(), &ConnectionOptions::for_profile(name))
 }
 
 fn read(registry: &Registry, subject: &str, version: &str) -> Result<Value, Error> {
@@ -145,69 +184,19 @@ fn show(version: &Value, output: Output) -> Result<(), Failure> {
         .try_for_each(|line| if escapes { writeln!(out, "{}", printable(line)) } else { writeln!(out, "{line}") })?)
 }
 
-fn check(registry: &Registry, new: &NewSchema, output: Output) -> Result<ExitCode, Failure> {
-    let result = match new.send(registry, "/compatibility", "") {
-        // Some registries test only against a single version.
-        Err(Failure::Schema(Error::Refused(404 | 405, _))) => new.send(registry, "/compatibility", "/latest"),
-        other => other,
-    };
-    let result = match result {
-        Err(Failure::Schema(Error::Refused(NO_SUBJECT, _))) => json!({"is_compatible": true}),
-        other => other?,
-    };
-    let is_compatible = result["is_compatible"] == true;
-    let causes = Vec::from_iter(result["messages"].as_array().into_iter().flatten().filter_map(Value::as_str));
-    let mut table = Table::new(&["subject", "compatible", "cause"]);
-    table.row(cells![&*new.subject, is_compatible, causes.join("; ")]);
-    let printed = output.print(&table);
-    // A reader that closes the pipe early must not turn the result into a success.
-    if is_compatible { printed.map(|()| ExitCode::SUCCESS) } else { Ok(ExitCode::from(FAILED)) }
-}
-
-impl NewSchema {
-    /// Posts it to `/subjects/S/versions`, between these parts of a path.
-    fn send(&self, registry: &Registry, before: &str, after: &str) -> Result<Value, Failure> {
-        let path = format!(
-            "{before}/subjects/{}/versions{after}?verbose=true&normalize={}",
-            path_segment(&self.subject),
-            self.normalize
-        );
-        let text = self.text()?;
-        let body = json!({"schemaType": self.format(&text)?, "schema": text, "references": self.reference});
-        Ok(registry.call("POST", &path, &body.to_string())?)
+/// Without a new level, it only prints the present one.
+fn set_level(registry: &Registry, subject: &str, level: Option<&str>, output: Output) -> Result<(), Failure> {
+    if subject.is_empty() {
+        return Err(usage("the name of the subject is empty"));
     }
-
-    fn text(&self) -> Result<String, Failure> {
-        let failure = |cause: &dyn std::fmt::Display| usage(format!("could not read {}: {cause}", self.file.display()));
-        let mut bytes = Vec::new();
-        let read = std::fs::File::open(&self.file).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
-        if read.map_err(|error| failure(&error))? as u64 == FILE_BYTES_MAX {
-            return Err(failure(&"it is too large for a schema"));
-        }
-        let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-        Ok(text.ok_or_else(|| failure(&"it is not UTF-8. Save it as UTF-8"))?.trim_start_matches('\u{feff}').to_owned())
+    if let Some(absence) = check::absence(registry, subject)? {
+        eprintln!("klamm: warning: {}", printable(absence));
     }
-
-    fn format(&self, text: &str) -> Result<String, Failure> {
-        let is_avro = || serde_json::from_str(text).is_ok_and(|json: Value| json["type"] == "record");
-        let by_ending = match self.file.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
-            Some("avsc") => Some("avro"),
-            Some("proto") => Some("protobuf"),
-            Some("json") => Some(if is_avro() { "avro" } else { "json" }),
-            _ => None,
-        };
-        self.format
-            .as_deref()
-            .or(by_ending)
-            .map(str::to_uppercase)
-            .ok_or_else(|| usage("name the schema's format with --type"))
+    if let Some(level) = level {
+        let body = json!({"compatibility": level.to_uppercase()}).to_string();
+        registry.call("PUT", &format!("/config/{}", path_segment(subject)), &body)?;
     }
-}
-
-fn parse_reference(text: &str) -> Result<Value, &'static str> {
-    let parts = text.split_once('=').and_then(|(name, rest)| {
-        let (subject, version) = rest.rsplit_once(':')?;
-        Some(json!({"name": name, "subject": subject, "version": version.parse::<i32>().ok()?}))
-    });
-    parts.ok_or("write NAME=SUBJECT:VERSION, such as shop.Customer=customers-value:1")
+    let mut table = Table::new(&["subject", "level"]);
+    table.row(cells![subject, contents::config(registry, subject)?["compatibilityLevel"].take()]);
+    output.print(&table)
 }

@@ -12,7 +12,16 @@ use std::time::Duration;
 #[test]
 fn records_of_confluents_serializers_go_through_apicurio_and_back() {
     let apicurio = Apicurio::start();
-    check_round_trips(&Broker::start_ours(&[]), apicurio.url());
+    let registry = BuiltIn::reserve();
+    let broker = registry.on(Node::new(1)).start();
+    check_round_trips(&broker, apicurio.url());
+    // With a copy of the subjects, the built-in registry decodes the same records.
+    let shell = Shell::new(broker.address());
+    shell.output(&format!("klamm schema copy {}", apicurio.url()));
+    for topic in ["avro", "protobuf", "json"] {
+        let line = format!("klamm consume {topic} -e -J");
+        assert_eq!(shell.output(&line), shell.output(&format!("{line} --registry {}", apicurio.url())));
+    }
 }
 
 #[test]

@@ -224,7 +224,7 @@ A timestamp in the input can have an offset such as `+02:00`, unless its Avro ty
   three times.
 * If the registry denies access to a schema (403), `consume` continues and prints the records of that schema undecoded.
 * Protobuf schemas with `edition` are not supported, nor is a schema GUID in the prefix of the data. Such records stay undecoded.
-* The commands do not register schemas, validate against a JSON Schema, or send a client certificate to the registry.
+* The commands neither validate against a JSON Schema nor send a client certificate to the registry.
 
 ### Schema files
 

@@ -2,6 +2,8 @@
 
 mod cluster;
 mod commands;
+mod copy;
+mod logins;
 mod operating;
 
 use crate::support::broker::Broker;

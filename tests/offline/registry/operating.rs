@@ -1,4 +1,4 @@
-//! The topic of the registry, its other owners, and its logins.
+//! The topic of the registry, its other owners, and its ids after a restore.
 
 use super::{labelled, start};
 use crate::support::built_in_registry::BuiltIn;
@@ -128,34 +128,55 @@ fn a_temporary_mirror_has_the_schemas_and_takes_new_ones_after_its_promotion() {
     wait_until("the record is decoded", || here.run("klamm consume orders --exit").output == "7\n");
     assert_read_only(&copy, "mirror");
     here.output("klamm mirror promote dev");
-    assert_eq!(copy.register("s", labelled(2))["id"], 2);
+    let id = copy.register("s", labelled(2))["id"].as_i64().unwrap();
+    assert!(id > 1_000_000, "the source may give out further ids");
+    assert_eq!(copy.register("s", labelled(3))["id"], id + 1);
     assert_eq!(Console::at(console.trim_start_matches("http://")).send("POST", "/api/v1/dev/reset", "", "").0, 204);
-    assert_eq!(copy.get("/schemas/ids/2")["schema"], labelled(2), "serializers cache their ids across a reset");
+    assert_eq!(
+        copy.get(&format!("/schemas/ids/{id}"))["schema"],
+        labelled(2),
+        "serializers cache their ids across a reset"
+    );
     assert_eq!(copy.get("/subjects"), json!([]));
 }
 
 #[test]
-fn the_logins_of_the_console_and_the_acls_of_topics_apply() {
-    let acls = [
-        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-        "allow.everyone.if.no.acl.found=true",
-    ];
-    let (broker, registry, shell) = start(
-        Node::new(1).with_console().set(acls).env("KLAMM_ADMIN_PASSWORD", "sesame").env("KLAMM_ADMIN_ACLS", "true"),
-    );
-    shell.output("echo secret | klamm user set ann; klamm acl create --user ann --topic orders --operation write");
-    assert_eq!(
-        [&registry, &registry.log_in("ann:wrong")].map(|one| one.get("/subjects")["error_code"].take()),
-        [401, 401]
-    );
-    let ann = registry.log_in("ann:secret");
-    assert_eq!(ann.register("orders-value", labelled(1))["id"], 1);
-    assert_eq!(ann.send("DELETE", "/subjects/orders-value", "")["error_code"], 40301);
-    shell.fails("klamm schema show orders-value", 1, "Describe on the topic orders");
-    ann.register("orders-key", r#"{"type": "enum", "name": "E", "symbols": ["HIDDEN"]}"#);
-    shell.write("record", [0, 0, 0, 0, 2, 0]);
-    shell.output("echo secret | klamm user set bob; klamm produce open record");
-    let is_decoded = |login| Console::of(&broker).log_in(login).get("/topics/open/0/0").1.contains("HIDDEN");
-    assert_eq!(["ann:secret", "bob:secret"].map(is_decoded), [true, false]);
-    assert_eq!(registry.log_in("any:sesame").send("DELETE", "/subjects/orders-value", ""), json!([1]));
+fn ids_skip_ahead_after_each_restore_but_not_after_a_move() {
+    let (mut broker, registry, shell) = start(Node::new(1));
+    let data = broker.data().display().to_string();
+    let new_id = |label| registry.register("s", labelled(label))["id"].as_i64().unwrap();
+    let mut replace_by = |source: &str| {
+        broker.stop();
+        shell.output(&format!("cp -r '{source}' next && rm -r '{data}' && mv next '{data}'"));
+        broker.restart();
+    };
+    assert_eq!(new_id(1), 1);
+    shell.output(&format!("klamm backup '{data}' monday"));
+    replace_by(&data);
+    assert_eq!(new_id(2), 2);
+    replace_by("monday");
+    let first = new_id(3);
+    replace_by(&data);
+    assert_eq!(new_id(4), first + 1);
+    replace_by("monday");
+    let second = new_id(5);
+    assert!(first.min(second) > 1_000_000 && first != second, "{first} {second}");
+}
+
+#[test]
+fn metrics_count_schemas_before_any_request_and_refusals_by_their_reason() {
+    let (mut broker, registry, _) = start(Node::new(1).with_console());
+    for (subject, label) in [("a", 1), ("a", 2), ("a", 3), ("b", 1)] {
+        registry.register(subject, labelled(label));
+    }
+    broker.stop();
+    broker.restart();
+    let has = |line: &str| Console::of(&broker).get("/metrics").1.lines().any(|one| one == line);
+    wait_until("the topic is read", || has("klamm_registry_schemas 3") && has("klamm_registry_subjects 2"));
+    registry.register("a", "\"string\"");
+    registry.register("a", "{");
+    registry.get("/subjects/c/versions");
+    for (reason, count) in [("incompatible", 1), ("invalid", 1), ("login", 0)] {
+        assert!(has(&format!("klamm_registry_refusals_total{{reason=\"{reason}\"}} {count}")), "{reason}");
+    }
 }
