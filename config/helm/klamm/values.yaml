@@ -69,7 +69,7 @@ external:
   allowAnonymous: false
 
 registry:
-  # Serves a schema registry on port 8081, with the logins and the TLS of the console.
+  # Serves a schema registry on port 8081, with the TLS of the console. Applications log in as the users of `auth`.
   enabled: false
 
 console:

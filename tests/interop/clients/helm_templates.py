@@ -196,6 +196,15 @@ def the_service_leads_to_the_registry() -> None:
 
 
 @case
+def the_notes_send_serializers_to_their_kafka_login() -> None:
+    values = {"registry": {"enabled": True}, "auth": {"enabled": True}, "tls": {"enabled": True}, "console": {"tls": True}}
+    with api_server() as options:
+        printed = run("helm", "install", "klamm", CHART, "--namespace", NAMESPACE, "--values=-", *options, text=json.dumps(values))
+    notes = printed.split("NOTES:")[1]
+    assert f"schema.registry.url=https://klamm.{NAMESPACE}.svc:8081" in notes and "user.info=KAFKA_USER:PASSWORD" in notes, notes
+
+
+@case
 def the_values_in_the_manual_are_valid() -> None:
     examples = [yaml.safe_load(block) for block in re.findall(r"```yaml\n(.*?)```", MANUAL.read_text(), re.DOTALL)]
     assert examples
