@@ -5,7 +5,7 @@ use crate::config::BrokerConfig;
 use crate::controllers::other_controllers::OtherControllers;
 use crate::kraft::quorum::{OtherController, PeerSettings};
 use crate::runtime::{ConnectError, LookupError};
-use crate::types::quoted;
+use crate::types::text::quoted;
 use crate::wire::ErrorCode;
 use crate::wire::api::QUORUM_MESSAGE;
 use std::path::Path;

@@ -79,6 +79,7 @@ impl Broker {
                 authority: None,
                 threads: None,
             };
+            broker.services.checks.begin(broker.maintenance.clone(), broker.listener_security.clone());
             broker.load().await?;
             broker.start_tasks().await?;
             broker.prepare_logins().await;

@@ -163,7 +163,7 @@ async fn hanging(
 }
 
 /// Whether the user may describe any transactional ID. Coordinators omit the others from their lists, without an error.
-pub(crate) async fn may_describe_all(cluster: &Cluster) -> bool {
+async fn may_describe_all(cluster: &Cluster) -> bool {
     let Some(broker) = cluster.router().brokers().first().copied() else { return true };
     let checked = cluster.admin().check_transaction_access(broker).await;
     !matches!(checked, Err(Error::Refused(_)))

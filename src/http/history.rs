@@ -13,7 +13,6 @@ use crate::types::{GroupId, TimestampMs, TopicName};
 use crate::wire::ApiKey;
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, VecDeque};
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 
@@ -80,15 +79,11 @@ pub(super) struct History {
     topic_rates: HashMap<TopicName, VecDeque<TopicRates>>,
     /// The lag of each group in records.
     group_lags: HashMap<GroupId, VecDeque<i64>>,
-    /// Failed logins on each listener, in the order of `AdminContext::listener_security`.
-    refused: VecDeque<Vec<u64>>,
     /// Request latencies of the last five minutes.
     times: VecDeque<Vec<RequestStatistics>>,
     sample_count: usize,
     last: Counters,
     leftovers: StrayFiles,
-    /// How many offsets had been set aside when `leftovers` were counted.
-    set_aside: u64,
 }
 
 impl History {
@@ -104,12 +99,10 @@ impl History {
             sampled_at: context.services.clock.now(),
             topic_rates: HashMap::new(),
             group_lags: HashMap::new(),
-            refused: VecDeque::from([refused(context)]),
             times: VecDeque::new(),
             sample_count: 0,
             last,
             leftovers: StrayFiles::default(),
-            set_aside: 0,
         }
     }
 
@@ -133,19 +126,11 @@ impl History {
         self.sampled_at = context.services.clock.now();
         self.record_rates(&now);
         self.record_lags(groups);
-        push(&mut self.refused, refused(context));
         if self.sample_count.is_multiple_of(TIMES_EVERY) {
             self.times.push_back(now.requests.clone());
             self.times.drain(..self.times.len().saturating_sub(RECENT / TIMES_EVERY));
         }
-        let set_aside = context.services.partitions.set_aside_count();
-        let has_set_aside = std::mem::replace(&mut self.set_aside, set_aside) != set_aside;
-        // An alert lasts until the operator has removed the folders.
-        let is_alerting = self.leftovers.truncated > 0 && self.sample_count.is_multiple_of(TIMES_EVERY);
-        if self.sample_count.is_multiple_of(SAMPLES_MAX) || has_set_aside || is_alerting {
-            // Once an hour is enough, because leftovers usually appear at startup. Health checks report an unreadable directory.
-            self.leftovers = StrayFiles::count(&context.services.config.data_dir).unwrap_or_default();
-        }
+        self.leftovers = context.services.checks.leftovers(&context.services.partitions);
         self.sample_count += 1;
         self.last = now;
     }
@@ -190,14 +175,6 @@ impl History {
         self.group_lags.iter().filter(|(_, lags)| grows(lags)).map(|(id, _)| id)
     }
 
-    /// The listeners on which logins failed in the last hour, and how many.
-    pub(super) fn refused_by_listener<'a>(&self, context: &'a AdminContext) -> Vec<(&'a str, u64)> {
-        let before = self.refused.front().into_iter().flatten();
-        let since = context.listener_security.iter().zip(refused(context)).zip(before);
-        let since = since.map(|((security, now), before)| (security.name.as_str(), now - before));
-        since.filter(|(_, count)| *count > 0).collect()
-    }
-
     /// The current rates of a topic.
     pub(super) fn topic_rate(&self, topic: &TopicName) -> TopicRates {
         self.topic_rates.get(topic).and_then(VecDeque::back).copied().unwrap_or_default()
@@ -231,11 +208,6 @@ impl History {
         let grown = ends().next().unwrap_or(0) - ends().next_back().unwrap_or(0);
         grown as f64 / (INTERVAL.as_secs_f64() * ends().count().saturating_sub(1).max(1) as f64)
     }
-}
-
-/// Failed logins on each listener since startup.
-fn refused(context: &AdminContext) -> Vec<u64> {
-    context.listener_security.iter().map(|security| security.entries.1.load(Ordering::Relaxed)).collect()
 }
 
 /// Whether the lag of a group is growing: in the last five minutes, all later values exceed all earlier ones.

@@ -69,12 +69,6 @@ pub(super) fn partitions(context: &AdminContext) -> (Vec<PartitionState>, Vec<To
     (served, offline)
 }
 
-/// Whether another broker than this one leads a partition.
-pub(super) fn has_other_leader(image: &ClusterImage, name: &TopicPartition, node_id: BrokerId) -> bool {
-    let partition = image.topic(name.topic.as_str()).and_then(|topic| topic.partition(name.partition));
-    partition.and_then(|partition| partition.leader).is_some_and(|leader| leader != node_id)
-}
-
 /// All groups with their lag, ordered by name.
 pub(super) fn groups(running: &RunningBroker) -> Vec<GroupLag> {
     lags(running, listed_groups(running))

@@ -168,7 +168,7 @@ impl Server {
         let Accepted { socket, peer, admission, mut excess } = accepted;
         let listener = security.name.clone();
         let expiry = OptionFuture::from(excess.as_mut().and_then(|excess| excess.take_expiry()));
-        let (succeeded, failed) = &security.entries;
+        let (succeeded, _) = &security.entries;
         let login = AssertUnwindSafe(authenticate(self, security.clone(), socket, client, excess)).catch_unwind();
         let outcome = tokio::select! {
             () = self.stop.cancelled() => return,
@@ -182,7 +182,7 @@ impl Server {
             }
             Ok(Err(reason)) if reason.is_expected() => debug!(%peer, listener, error = %reason, "login failed"),
             Ok(Err(reason)) => {
-                failed.fetch_add(1, Ordering::Relaxed);
+                security.record_failure();
                 let user = reason.user();
                 if self.login_warnings.is_new(peer.ip(), format!("{listener} {user:?} {reason}")) {
                     warn!(%peer, listener, user, error = %reason, "login failed");

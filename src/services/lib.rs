@@ -4,7 +4,8 @@
 //! |---|---|
 //! | [`replication`] | followers, and changes of ISRs |
 //! | [`share_partition`] | queues: how a partition's leader delivers records to share groups |
-//! | [`recovery`] | a broker's findings for `klamm cluster health`, and its part in the commands that act on them |
+//! | [`health`] | a broker's findings, for the console and `klamm cluster health` |
+//! | [`recovery`] | the state of a broker's data, and its part in the commands that repair them |
 //! | [`mirror`] | copies of other clusters' topics and offsets |
 //! | [`tier`] | uploads to a bucket, offloading, backup and restore |
 //!
@@ -59,6 +60,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod health;
 pub mod mirror;
 pub mod recovery;
 pub mod replication;

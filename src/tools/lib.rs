@@ -10,11 +10,14 @@
 //! `tools::filter` applies conditions to a record's JSON, with the JSONPaths of `base`.
 //!
 //! `balance` plans the moves that balance a cluster, and does no I/O: `cli` and `http` give it an `Overview` of the cluster.
+//!
+//! `health` turns what the brokers report into the one list of findings that both show.
 
 #![forbid(unsafe_code)]
 
 pub mod balance;
 pub mod filter;
+pub mod health;
 pub mod latest;
 pub mod placement;
 pub mod primitive;
@@ -22,10 +25,11 @@ pub mod redrive;
 #[cfg(feature = "schemas")]
 pub mod schema;
 
-use klamm_base::{record, types};
+use klamm_base::{record, runtime, types};
 use klamm_client as client;
 #[cfg(feature = "schemas")]
 use klamm_client::security;
 #[cfg(feature = "schemas")]
 use klamm_config as config;
-use klamm_protocol::wire;
+use klamm_protocol::{peers, wire};
+use klamm_storage as storage;

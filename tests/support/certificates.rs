@@ -12,7 +12,7 @@ use tempfile::TempDir;
 pub struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 /// A directory with `authority.pem`, and with `node.pem` for all nodes of a cluster.
-pub struct NodeCertificates(TempDir);
+pub struct NodeCertificates(TempDir, Authority);
 
 impl NodeCertificates {
     /// For nodes on loopback.
@@ -25,7 +25,12 @@ impl NodeCertificates {
         let authority = Authority::new("authority");
         std::fs::write(directory.path().join("authority.pem"), authority.pem()).expect("the file can be written");
         authority.sign_broker_at(names, &directory.path().join("node.pem"), 90);
-        NodeCertificates(directory)
+        NodeCertificates(directory, authority)
+    }
+
+    /// Replaces `node.pem` by one for loopback that is valid for this number of days.
+    pub fn renew(&self, days: u32) {
+        self.1.sign_broker(&self.path().join("node.pem"), days);
     }
 
     pub fn path(&self) -> &Path {

@@ -8,6 +8,7 @@
 mod backup_stamp;
 mod batch;
 mod duration;
+mod finding;
 mod group;
 pub mod json_path;
 pub mod moment;
@@ -15,12 +16,13 @@ mod name;
 mod number;
 mod random;
 mod regex_work;
-mod shell;
 mod similar;
+pub mod text;
 
 pub use backup_stamp::BackupStamp;
 pub use batch::{TargetCompression, TimestampType};
 pub use duration::parse_duration;
+pub use finding::{Finding, Harm};
 pub use group::{GroupId, GroupKind, MemberId, TransactionalId};
 pub use moment::{IsoTime, moment, next_time_of_day, time_of_day};
 pub use name::METADATA_FOLDER;
@@ -34,5 +36,4 @@ pub use number::{
 };
 pub use random::Random;
 pub use regex_work::{CLASS_WORK_MAX, class_work};
-pub use shell::quoted;
 pub use similar::most_similar;

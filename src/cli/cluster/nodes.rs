@@ -1,13 +1,15 @@
 //! `klamm cluster nodes` and `klamm cluster ready-to-restart`.
 
 use super::controllers::members;
+use crate::client::admin::ask_each;
 use crate::client::{Cluster, Destination, Error, Partition, check, text};
 use crate::output::{Output, Table, cells};
 use crate::tools::balance::{BrokerState, Overview, PartitionState};
-use crate::{FAILED, Failure, usage};
+use crate::{FAILED, Failure, printable, usage};
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use klamm_services::recovery::query::{Findings, Query};
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -133,7 +135,7 @@ pub(super) async fn ready_to_restart(cluster: &mut Cluster, id: i32, wait: Durat
             Ok(found) if found.quorum.is_some() && found.nodes().iter().all(|node| node.id != id) => {
                 return Err(usage(format!("the cluster has no node {id}; `klamm cluster` lists its nodes")));
             }
-            Ok(found) => found.restart_obstacles(id),
+            Ok(found) => with_rejoin_obstacles(cluster, found).await.restart_obstacles(id),
             Err(Failure::Client(error @ Error::Unreachable { .. })) => vec![error.to_string()],
             Err(failure) => return Err(failure),
         };
@@ -147,9 +149,26 @@ pub(super) async fn ready_to_restart(cluster: &mut Cluster, id: i32, wait: Durat
         sleep(POLL_INTERVAL).await;
     };
     println!("node {id} must not restart now:");
-    obstacles.iter().take(OBSTACLES_SHOWN_MAX).for_each(|obstacle| println!("  {obstacle}"));
+    obstacles.iter().take(OBSTACLES_SHOWN_MAX).for_each(|obstacle| println!("  {}", printable(obstacle)));
     if let Some(more @ 1..) = obstacles.len().checked_sub(OBSTACLES_SHOWN_MAX) {
         println!("  and {more} more");
     }
     Ok(ExitCode::from(FAILED))
+}
+
+/// Asks the brokers that are up. Apache Kafka and earlier releases report none.
+async fn with_rejoin_obstacles(cluster: &Cluster, mut overview: Overview) -> Overview {
+    let router = &cluster.router().with_timeout(RESPONSE_TIMEOUT);
+    let up = overview.brokers.keys().copied().filter(|id| overview.is_up(*id)).collect();
+    let ask = |broker: i32| async move {
+        let found: Option<Findings> = Query::Findings.ask(router, broker).await?;
+        Ok(Vec::from_iter(found.map(|found| (broker, found.restart_obstacles))))
+    };
+    let reported = ask_each(up, ask).await;
+    overview.rejoin_obstacles.extend(reported.found);
+    for (broker, error) in reported.errors {
+        let obstacle = format!("broker {broker} did not report whether it could start again ({error})");
+        overview.rejoin_obstacles.entry(broker).or_default().this_node.push(obstacle);
+    }
+    overview
 }

@@ -39,6 +39,8 @@ use futures_util::future::join_all;
 use kafka_protocol::messages;
 use kafka_protocol::protocol::Request;
 use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -128,6 +130,24 @@ impl Admin {
     #[must_use]
     pub fn with_quota_wait(&self, wait: Duration) -> Admin {
         Admin { quota_wait: Some(wait), ..self.clone() }
+    }
+
+    /// The router that carries its requests.
+    pub fn router(&self) -> &Router {
+        &self.router
+    }
+
+    /// Sends a [query](Router::query), unless the broker has already failed to respond.
+    pub async fn query<Reply: DeserializeOwned>(
+        &self,
+        broker: i32,
+        tag: i32,
+        query: &(impl Serialize + Sync),
+    ) -> Result<Option<Reply>, Error> {
+        let to = Destination::Broker(broker);
+        self.check_reachable(to)?;
+        let reply = self.router.query(broker, tag, query, &format!("broker {broker}")).await;
+        reply.inspect_err(|error| self.record_failure(to, error))
     }
 
     /// Makes later operations try the brokers again that did not respond.

@@ -31,9 +31,15 @@ pub use unmatched::unmatched_acls;
 
 use crate::config::{Listener, TlsConfig};
 use crate::metadata::ResourceType;
+use parking_lot::Mutex;
+use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::time::Instant;
+
+const HOUR: Duration = Duration::from_secs(3600);
 
 /// How a listener authenticates its clients.
 #[derive(Debug)]
@@ -46,6 +52,8 @@ pub struct ListenerSecurity {
     pub sasl: Option<Sasl>,
     /// The numbers of successful and failed authentications since the start.
     pub entries: (AtomicU64, AtomicU64),
+    /// The failed ones of the last hour: the start of each minute that had any, and their number.
+    recent_failures: Mutex<VecDeque<(Instant, u64)>>,
 }
 
 impl ListenerSecurity {
@@ -59,6 +67,7 @@ impl ListenerSecurity {
             tls: listener.tls.clone().map(Tls::load).transpose()?,
             sasl: listener.sasl.clone().map(Sasl::new),
             entries: Default::default(),
+            recent_failures: Mutex::default(),
         })
     }
 
@@ -67,7 +76,29 @@ impl ListenerSecurity {
     /// # Errors
     /// The certificates are invalid.
     pub fn encrypted(name: &str, tls: TlsConfig) -> Result<ListenerSecurity, TlsError> {
-        Ok(ListenerSecurity { name: name.into(), tls: Some(Tls::load(tls)?), sasl: None, entries: Default::default() })
+        Ok(ListenerSecurity {
+            name: name.into(),
+            tls: Some(Tls::load(tls)?),
+            sasl: None,
+            entries: Default::default(),
+            recent_failures: Mutex::default(),
+        })
+    }
+
+    /// Counts a failed authentication.
+    pub fn record_failure(&self) {
+        self.entries.1.fetch_add(1, Ordering::Relaxed);
+        let mut recent = self.recent_failures.lock();
+        recent.retain(|(since, _)| since.elapsed() < HOUR);
+        match recent.back_mut().filter(|(since, _)| since.elapsed() < HOUR / 60) {
+            Some((_, count)) => *count += 1,
+            None => recent.push_back((Instant::now(), 1)),
+        }
+    }
+
+    /// The number of failed authentications in the last hour.
+    pub fn recent_failures(&self) -> u64 {
+        self.recent_failures.lock().iter().filter(|(since, _)| since.elapsed() < HOUR).map(|(_, count)| count).sum()
     }
 
     /// Whether clients need no authentication.

@@ -153,6 +153,11 @@ impl Tls {
         self.current.load().expires_at
     }
 
+    /// Why the files could not be used at the last reload. A start would fail for the same reason.
+    pub fn reload_error(&self) -> Option<String> {
+        self.last_read.lock().reported_error.clone()
+    }
+
     /// Reads the files again if they have changed, or if the last attempt failed. Returns whether there are new certificates.
     ///
     /// # Errors

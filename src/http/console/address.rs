@@ -2,8 +2,9 @@
 //!
 //! Invariant: all links are relative to the start page, because a proxy may serve the console under a path that Klamm cannot know.
 
+pub(super) use crate::types::text::{encoded, group_address};
 use axum::http::Uri;
-use std::fmt::{self, Write};
+use std::fmt;
 
 /// The fields of a query or a form, in their order. Names may repeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -82,23 +83,6 @@ impl fmt::Display for Address {
         }
         Ok(())
     }
-}
-
-/// Percent-encodes text for use in a URL.
-pub(super) fn encoded(text: &str) -> String {
-    let mut written = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'_' | b'-' => written.push(char::from(byte)),
-            _ => write!(written, "%{byte:02X}").expect("writing to a String cannot fail"),
-        }
-    }
-    written
-}
-
-/// The address of a group's page. The name is not a part of the path, because it may be empty or `..`.
-pub(super) fn group_address(id: &str) -> String {
-    format!("group?id={}", encoded(id))
 }
 
 #[cfg(test)]

@@ -3,8 +3,9 @@
 use super::html::layout::{Head, Section, Tone, badge, live};
 use super::html::table::{Column, first, table};
 use super::html::text::{bytes, count, counted, list};
-use super::overview::cluster_findings::min_isr;
+use super::overview::examination::min_isr;
 use super::page::{self, Page};
+use super::reports::{Query, Reports};
 use super::request::PageRequest;
 use crate::error::HttpError;
 use crate::metadata::ClusterImage;
@@ -70,7 +71,15 @@ pub(super) async fn show(request: PageRequest) -> Result<Response, HttpError> {
         overview.add_sizes(id, &response);
     }
     overview.quorum = quorum;
-    Ok(page::show(request, move |request| Ok(Cluster::new(&overview, &request.services().image()))).await)
+    let build = move |request: &PageRequest| {
+        let up = overview.brokers.keys().copied().filter(|id| overview.is_up(*id));
+        let reports = Reports::from_brokers(request, up, &Query { restart: true, ..Query::default() });
+        // The page needs nothing else of the reports.
+        request.missing_brokers.lock().clear();
+        let rejoin_obstacles = reports.by_broker().map(|(id, report)| (id, report.restart_obstacles.clone())).collect();
+        Ok(Cluster::new(&Overview { rejoin_obstacles, ..overview }, &request.services().image()))
+    };
+    Ok(page::show(request, build).await)
 }
 
 /// The metadata, and the sizes of this broker's replicas.

@@ -10,7 +10,7 @@ use super::page::Page;
 use super::request::PageRequest;
 use super::submission::Submission;
 use crate::client::Destination;
-use crate::client::admin::{OPEN_STATES, Transaction};
+use crate::client::admin::Transaction;
 use crate::console::forward::CLIENT_ID;
 use crate::error::HttpError;
 use crate::runtime::logging::info;
@@ -44,22 +44,15 @@ struct Row {
     is_ongoing: bool,
 }
 
-/// The transactions that the viewer may see: those in one of these states, or all if there are none.
-fn visible(request: &PageRequest, states: &[&str]) -> impl Iterator<Item = Transaction> {
+/// The transactions that the viewer may see.
+fn visible(request: &PageRequest) -> impl Iterator<Item = Transaction> {
     let all = brokers::ask_coordinators(request, TRANSACTIONS_TOPIC, async |broker| {
         if request.services().authorizer.is_on() {
             request.admin.check_transaction_access(broker).await?;
         }
-        request.admin.transactions_at(broker, states).await
+        request.admin.transactions_at(broker, &[]).await
     });
     all.into_iter().filter(|transaction| request.may_describe(Resource::TransactionalId(transaction.id.as_str())))
-}
-
-/// The number of transactions that have been open for longer than `transaction.max.timeout.ms`.
-pub(super) fn count_hanging(request: &PageRequest) -> usize {
-    let now = request.now();
-    let open_max = Duration::from_millis(request.services().config.transactions.timeout_max_ms);
-    visible(request, &OPEN_STATES).filter(|open| open.open_for(now).is_some_and(|time| time > open_max)).count()
 }
 
 pub(super) fn build(request: &PageRequest) -> Result<Transactions, HttpError> {
@@ -81,7 +74,7 @@ pub(super) fn build(request: &PageRequest) -> Result<Transactions, HttpError> {
             state: transaction.state,
         }
     };
-    let wanted = visible(request, &[]).filter(|transaction| is_wanted(transaction.id.as_str()));
+    let wanted = visible(request).filter(|transaction| is_wanted(transaction.id.as_str()));
     let mut transactions: Vec<Row> = wanted.map(row).collect();
     transactions
         .sort_by(|a, b| (a.started_ms.unwrap_or(i64::MAX), &a.id).cmp(&(b.started_ms.unwrap_or(i64::MAX), &b.id)));

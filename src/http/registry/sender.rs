@@ -4,7 +4,7 @@
 
 use crate::security::{Operation, Principal, Resource};
 use crate::server::api::Services;
-use crate::types::quoted;
+use crate::types::text::quoted;
 use crate::viewer::{Login, Viewer};
 use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
 use klamm_registry::{Error, Right};

@@ -7,6 +7,7 @@ mod failures;
 pub(crate) mod fault_rule;
 mod faults;
 pub(super) mod fetch_sessions;
+mod findings;
 mod observers;
 mod producer_ids;
 mod schema_registry;
@@ -40,6 +41,7 @@ pub use faults::Faults;
 use fetch_sessions::FetchSessions;
 use futures_util::future::BoxFuture;
 use klamm_protocol::peers::LinkFaults;
+use klamm_services::health::Checks;
 use klamm_services::recovery::repair::{Repairs, Schedule};
 use observers::Observers;
 use producer_ids::ProducerIds;
@@ -124,6 +126,8 @@ pub struct NodeContext {
     pub faults: Faults,
     /// The topics that [`reset`](Handlers::reset) creates again; set only for an ephemeral broker.
     pub first_topics: OnceLock<Vec<NewTopic>>,
+    /// The checks of the disk and the listeners.
+    pub checks: Arc<Checks>,
     pub(super) observers: Observers,
 }
 
@@ -324,6 +328,7 @@ impl NodeContext {
             authorizer: Arc::new(Authorizer::new(config.authorizer.as_ref(), membership.published().images())),
             failures: Failures::default(),
             faults: Faults::default(),
+            checks: Arc::default(),
             observers: Observers::default(),
             role,
             config,

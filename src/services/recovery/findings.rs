@@ -1,4 +1,4 @@
-//! Collects what only this broker can see, for `klamm cluster health`.
+//! Collects what only this broker can see, for the console and `klamm cluster health`.
 
 use super::LocalData;
 use super::query::{Findings, Obstacle};
@@ -8,6 +8,7 @@ use crate::partition::{ActiveProducer, Partition, Suspension};
 use crate::record::HEADER_BYTES;
 use crate::runtime::SyncTimes;
 use crate::storage;
+use crate::types::Finding;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,10 @@ const IDLE_MS_MIN: u64 = 10_000;
 
 impl LocalData {
     /// Blocks on the disk.
-    pub(super) fn findings(&self) -> Result<Findings, storage::Error> {
+    ///
+    /// # Errors
+    /// The data directory cannot be read.
+    pub fn findings(&self) -> Result<Findings, storage::Error> {
         let config = self.partitions.config();
         let offsets = |one: Arc<Partition>| one.damage().iter().map(|damage| damage.offsets()).collect();
         let damaged = self.partitions.damaged().into_iter();
@@ -33,11 +37,16 @@ impl LocalData {
             wrong_clocks: self.clock.wrong_clocks(),
             without_controller_ms: self.without_controller.as_millis() as u64,
             slow_sync_ms: self.slow_sync().map(|time| time.as_millis() as u64),
+            unreachable: self.unreachable.clone(),
+            list: self.finding_list(),
+            restart_obstacles: self.checks.restart_obstacles(&self.partitions, &self.clock),
             ..Findings::default()
         };
         let is_full = self.partitions.lacks_space();
         for partition in self.partitions.online() {
             let name = || partition_key(partition.topic_partition());
+            let is_refused = partition.role().suspension() == Some(Suspension::LogAheadOfMetadata);
+            findings.refused_leads.extend(is_refused.then(name));
             if partition.leadership().leader.is_none() {
                 findings.copies.push((name(), partition.positions().log_end.offset));
                 findings.has_new_directory |= self.has_new_directory(&partition);
@@ -49,6 +58,13 @@ impl LocalData {
             }
         }
         Ok(findings)
+    }
+
+    /// [`Findings::list`]. Blocks on the disk.
+    pub fn finding_list(&self) -> Vec<Finding> {
+        let mut list = self.checks.run(&self.partitions, &self.image, &self.clock);
+        list.extend_from_slice(&self.of_services);
+        list
     }
 
     fn slow_sync(&self) -> Option<Duration> {

@@ -7,13 +7,14 @@ pub mod repair;
 mod spares;
 
 use crate::client::admin::partition_key;
+use crate::health::Checks;
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration};
 use crate::partition::{Acks, AppendError, Partition, PartitionManager, PutBack};
 use crate::record::BatchView;
 use crate::runtime::logging::info;
 use crate::runtime::{Clock, on_blocking_pool, spawn};
 use crate::storage::{self, Excerpt, LogFiles, SetAside, SetAsideKind};
-use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use crate::types::{BrokerId, Finding, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::json;
 use bytes::Bytes;
@@ -36,6 +37,11 @@ pub struct LocalData {
     pub without_controller: Duration,
     /// Whether it stays out of ISRs, because its disk is far slower than those of the others.
     pub has_given_way: bool,
+    /// The brokers that do not answer its probes.
+    pub unreachable: Vec<i32>,
+    pub checks: Arc<Checks>,
+    /// The findings of its other services, such as mirrors.
+    pub of_services: Vec<Finding>,
 }
 
 impl LocalData {

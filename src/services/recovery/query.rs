@@ -4,7 +4,7 @@ use crate::client::{Connection, Error, Router, check};
 use crate::partition::SetAsideOutline;
 use crate::runtime::WrongClock;
 use crate::storage::{ReadCursor, SetAsideKind, UnknownOutcomes};
-use crate::types::{Offset, TopicId};
+use crate::types::{Finding, Offset, TopicId};
 use crate::wire::extensions::{RECOVERY_TAG, json};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use kafka_protocol::messages::DescribeLogDirsRequest;
@@ -76,6 +76,21 @@ pub struct Findings {
     pub without_controller_ms: u64,
     /// How long its syncs take, if that is a fault.
     pub slow_sync_ms: Option<u64>,
+    /// The partitions that it refuses to lead, because their logs have later leader epochs than the metadata.
+    pub refused_leads: Vec<PartitionName>,
+    /// The brokers that do not answer its probes.
+    pub unreachable: Vec<i32>,
+    /// What needs attention, and can be judged without the other brokers.
+    pub list: Vec<Finding>,
+    pub restart_obstacles: RestartObstacles,
+}
+
+/// Why a node could not rejoin the cluster after a restart, as far as one broker can tell.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RestartObstacles {
+    pub this_node: Vec<String>,
+    pub any_node: Vec<String>,
 }
 
 /// Why a leader accepts no record.

@@ -125,6 +125,14 @@ impl Diagnosis {
     pub fn is_healthy(&self) -> bool {
         self.causes.is_empty() && self.partitions.is_empty()
     }
+
+    /// The partitions with this impact. The many internal ones come last.
+    pub fn affected(&self, impact: Impact) -> Vec<&(String, i32)> {
+        let with_impact = self.partitions.iter().filter(|ill| ill.impact == impact);
+        let mut affected = Vec::from_iter(with_impact.map(|ill| &ill.partition));
+        affected.sort_by_key(|(topic, _)| topic.starts_with("__"));
+        affected
+    }
 }
 
 impl Survey {

@@ -2,6 +2,7 @@
 
 use kafka_protocol::messages::DescribeLogDirsResponse;
 use kafka_protocol::messages::describe_quorum_response::{PartitionData, ReplicaState};
+use klamm_services::recovery::query::RestartObstacles;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +18,8 @@ pub struct Overview {
     pub partitions: BTreeMap<(String, i32), PartitionState>,
     /// The metadata quorum; `None` if no controller is active.
     pub quorum: Option<PartitionData>,
+    /// By broker: why it expects that a node could not rejoin.
+    pub rejoin_obstacles: BTreeMap<i32, RestartObstacles>,
 }
 
 /// An unfenced broker.
@@ -172,9 +175,12 @@ impl Overview {
         NodeSummary { id, roles, state, metadata_lag, lag_bytes, data_bytes, free_bytes, ..NodeSummary::default() }
     }
 
-    /// What would stop working if this node stopped now.
+    /// What would stop working if this node stopped now, and why it could not rejoin.
     pub fn restart_obstacles(&self, id: i32) -> Vec<String> {
         let mut obstacles = Vec::new();
+        for (broker, found) in &self.rejoin_obstacles {
+            obstacles.extend(found.any_node.iter().chain(found.this_node.iter().filter(|_| *broker == id)).cloned());
+        }
         let (own, others): (Vec<_>, Vec<_>) = self.voters().iter().partition(|voter| voter.replica_id.0 == id);
         // A node that has just stopped still counts as caught up. Its broker is fenced sooner.
         let brokers = self.known_brokers();

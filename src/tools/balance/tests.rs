@@ -10,7 +10,7 @@ const MB: u64 = 1 << 20;
 fn cluster(brokers: i32, replicas: &[i32], megabytes: &[u64]) -> Overview {
     let brokers = (1..=brokers).map(|id| (id, BrokerState { rack: None, free_bytes: Some(u64::MAX / 2) })).collect();
     let partitions = (0..).zip(megabytes).map(|(index, size)| (("t".into(), index), partition(replicas, size * MB)));
-    Overview { brokers, partitions: partitions.collect(), quorum: None }
+    Overview { brokers, partitions: partitions.collect(), ..Overview::default() }
 }
 
 fn partition(replicas: &[i32], bytes: u64) -> PartitionState {

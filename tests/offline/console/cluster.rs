@@ -115,5 +115,7 @@ fn an_outage_names_its_partitions() {
     let request = create_request_on(&topic_name("t"), &[&[2], &[1], &[2]], &[]);
     assert_eq!(one.client().call(&request, 7).topics[0].error_code, 0);
     two.stop();
-    wait_until("the first page names them", || console.get("/").1.contains("no leader for 2 partitions (t-0, t-2)"));
+    wait_until("the first page names them", || {
+        console.get("/").1.contains("2 partitions offline, without a leader: t-0, t-2")
+    });
 }

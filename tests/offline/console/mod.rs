@@ -3,6 +3,7 @@
 mod client_metrics;
 pub mod cluster;
 mod events;
+pub mod findings;
 mod guards;
 mod json;
 mod other_brokers;

@@ -24,7 +24,8 @@ fn a_deleted_topic_stops_and_others_continue() {
     assert!(metrics.contains(r#"klamm_mirror_topic_failing{mirror="prod",topic="orders"} 1"#));
     assert!(metrics.contains(r#"klamm_mirror_lag_seconds{mirror="prod",topic="other"} "#));
     assert!(metrics.contains(r#"klamm_mirror_problems{mirror="prod"} "#));
-    assert!(console.get("/").1.contains("Mirror prod cannot copy topic orders."));
+    assert!(console.get("/").1.contains("Mirror prod has stopped copying topic orders."));
+    wait_for_finding(&pair.here, "Mirror prod has stopped copying topic orders.");
     assert!(console.get("/mirrors").1.contains("was deleted"));
     assert!(console.get("/mirrors").1.contains(r#"action="mirrors""#), "the filter stays on the page");
     assert_eq!(console.json("/mirrors")["topics"][0]["state"], "stopped");

@@ -203,6 +203,8 @@ fn a_restored_broker_applies_no_retention_until_it_claims_the_bucket() {
 
     let mut broker = bucket.restored_node().set(["log.retention.hours=1"]).start();
     wait_for_problem(&broker, "retention is suspended");
+    let notes = shell(&broker).run("klamm cluster health").errors;
+    assert!(notes.contains("note: Broker 1 reports: Retention and compaction are suspended"), "{notes}");
     broker.stop();
     let (directory, log) = Node::new(1).in_directory(broker.into_directory()).expect_failure();
     assert!(log.contains("KLAMM_TIER_URL"), "{log}");

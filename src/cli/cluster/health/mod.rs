@@ -1,21 +1,18 @@
 //! `klamm cluster health`: the causes of problems, the partitions that they affect, and what to do.
 //!
-//! Invariant: the exit code is 0, and the JSON is an empty list, only if nothing is wrong.
+//! Invariant: the exit code is 0, and the JSON is an empty list, only if nothing is wrong. Notes go to standard error.
 
-mod causes;
-mod findings;
 mod survey;
 
-pub(super) use findings::DamagedPartition;
+pub(super) use crate::tools::health::DamagedPartition;
 
-use crate::client::{Error, Settings};
+use crate::client::{Cluster, Error, Settings};
 use crate::output::{Output, Table, cells};
-use crate::storage::SetAsideKind;
-use crate::tools::balance::{BrokerFault, Cause, Diagnosis, IllPartition, Impact, QuorumResponse};
-use crate::units::plural;
+use crate::tools::balance::{Cause, IllPartition, Impact, QuorumResponse};
+use crate::tools::health::causes::describe;
+use crate::tools::health::{Assessment, Examination, Located, NAMED_MAX, NO_LEADER, SET_ASIDE};
+use crate::types::Finding;
 use crate::{ConnectionOptions, FAILED, Failure, printable};
-use causes::{advice, describe};
-use findings::{Examination, Finding};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -24,7 +21,6 @@ use std::time::Duration;
 
 /// A node that takes longer counts as down, unless `request.timeout.ms` is set.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
-const PARTITIONS_SHOWN_MAX: usize = 10;
 const FINDINGS_SHOWN_MAX: usize = 50;
 const UNEXAMINED: &str =
     "whether records are damaged or set aside is unknown: that needs Klamm, and Describe on the cluster";
@@ -52,31 +48,21 @@ pub async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitC
             "klamm: this cluster survives no failure, because a majority of two controllers needs both. Add a third one"
         );
     }
-    let diagnosis = examined.survey.diagnose();
-    let mut findings = examined.problems();
-    // Without its coordinator, a transaction only seems to hang.
-    if diagnosis.partitions.iter().all(|ill| ill.impact == Impact::UnderReplicated) && examined.damaged().is_empty() {
-        match examined.hanging_transactions(&settings).await {
-            Ok(hanging) => findings.extend(hanging),
-            Err(error) => eprintln!("klamm: open transactions were not checked: {}", printable(error)),
-        }
+    let mut assessment = examined.assess(None);
+    if examined.needs_investigation()
+        && let Err(error) = investigate(&examined, &mut assessment, &settings).await
+    {
+        eprintln!("klamm: open transactions were not checked: {}", printable(error));
     }
-    // Other problems stop uploads too, and come first.
-    if diagnosis.is_healthy() && findings.is_empty() {
-        findings.extend(examined.bucket_failure(&settings).await);
+    for Finding { problem, next_step, .. } in assessment.findings().filter(|finding| !finding.fails_health) {
+        eprintln!("klamm: note: {}", printable(format_args!("{}. {next_step}", problem.trim_end_matches('.'))));
     }
-    if let harmless @ [_, ..] = &examined.set_aside(|kind| kind != SetAsideKind::Missing)[..] {
-        eprintln!(
-            "klamm: spare or uncommitted records of {} were set aside; see `klamm cluster set-aside`",
-            printable(names(harmless.to_vec()))
-        );
-    }
-    let is_healthy = diagnosis.is_healthy() && findings.is_empty();
+    let is_healthy = assessment.is_healthy();
     let print = |text: &str| io::stdout().write_all(text.as_bytes()).map_err(Failure::from);
     let printed = if output.is_json() {
-        output.print(&table(&diagnosis, &findings))
+        output.print(&table(&assessment))
     } else if !is_healthy {
-        print(&report(&examined, &diagnosis, &findings))
+        print(&report(&examined, &assessment))
     } else if output.is_for_people() {
         print("all partitions have a leader, and all replicas are in sync\n")
     } else {
@@ -87,10 +73,14 @@ pub async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitC
     if is_healthy { printed.map(|()| ExitCode::SUCCESS) } else { Ok(ExitCode::from(FAILED)) }
 }
 
+async fn investigate(examined: &Examination, assessment: &mut Assessment, settings: &Settings) -> Result<(), Error> {
+    examined.investigate(assessment, &Cluster::connect(settings.clone()).await?.admin()).await
+}
+
 /// The damage that the running brokers have found.
 pub(super) async fn damaged_partitions(settings: &Settings) -> Result<Vec<DamagedPartition>, Error> {
     let examined = survey::examine(&with_short_timeout(settings.clone())).await?;
-    if !examined.findings.values().any(Result::is_ok) {
+    if !examined.reports.values().any(Result::is_ok) {
         return Err(Error::Usage(UNEXAMINED.into()));
     }
     Ok(examined.damaged())
@@ -104,7 +94,7 @@ fn with_short_timeout(mut settings: Settings) -> Settings {
 }
 
 /// A row for each partition with a problem, and one without a topic for each cause that explains none of them.
-fn table(diagnosis: &Diagnosis, findings: &[Finding]) -> Table {
+fn table(Assessment { diagnosis, others, .. }: &Assessment) -> Table {
     let mut table = Table::new(&["topic", "partition", "problem", "missing replicas", "state", "causes"]);
     let is_among = |cause: &Cause, brokers: &[i32]| matches!(cause, Cause::Broker(id, _) if brokers.contains(id));
     for IllPartition { partition: (topic, index), impact, missing, suspects } in &diagnosis.partitions {
@@ -135,7 +125,8 @@ fn table(diagnosis: &Diagnosis, findings: &[Finding]) -> Table {
         let no_replicas = Value::Array(Vec::new());
         table.row(cells![Value::Null, Value::Null, problem.clone(), no_replicas, Value::Null, vec![problem]]);
     }
-    for Finding { partition, text, .. } in findings {
+    for Located { partition, finding } in others.iter().filter(|other| other.finding.fails_health) {
+        let text = &finding.problem;
         let (topic, index) = partition.clone().unzip();
         table.row(cells![topic, index, text.clone(), Value::Array(Vec::new()), Value::Null, vec![text.clone()]]);
     }
@@ -143,74 +134,27 @@ fn table(diagnosis: &Diagnosis, findings: &[Finding]) -> Table {
 }
 
 /// The problems, and then the steps in the order in which to take them.
-fn report(examined: &Examination, diagnosis: &Diagnosis, findings: &[Finding]) -> String {
-    let mut lines: Vec<String> = diagnosis
-        .causes
-        .iter()
-        .map(describe)
-        .chain(findings.iter().take(FINDINGS_SHOWN_MAX).map(|one| one.text.clone()))
-        .collect();
-    if let more @ 1.. = findings.len().saturating_sub(FINDINGS_SHOWN_MAX) {
+fn report(examined: &Examination, assessment: &Assessment) -> String {
+    let mut lines = Vec::from_iter(assessment.causes.iter().map(|cause| cause.problem.clone()));
+    let others = Vec::from_iter(assessment.others.iter().map(|other| &other.finding).filter(|one| one.fails_health));
+    lines.extend(others.iter().take(FINDINGS_SHOWN_MAX).map(|other| other.problem.clone()));
+    if let more @ 1.. = others.len().saturating_sub(FINDINGS_SHOWN_MAX) {
         lines.push(format!("and {more} more (-o json lists all)"));
     }
-    let with = |impact| {
-        diagnosis.partitions.iter().filter(|ill| ill.impact == impact).map(|ill| &ill.partition).collect::<Vec<_>>()
-    };
-    for (impact, heading) in [
-        (Impact::NoLeader, "offline, without a leader"),
-        (Impact::LeaderDown, "offline, because the leader is down"),
-        (Impact::LeaderRefuses, "offline, because the leader refuses to lead"),
-        (Impact::NoWrites, "taking no writes with acks=all"),
-    ] {
-        let mut affected = with(impact);
-        // The many internal partitions would fill the list.
-        affected.sort_by_key(|(topic, _)| topic.starts_with("__"));
-        if !affected.is_empty() {
-            lines.push(format!("{} {heading}: {}", plural(affected.len(), "partition"), names(affected.clone())));
+    for effect in &assessment.effects {
+        let hint = if effect.problem.ends_with(" more") { " (-o json lists all)" } else { "" };
+        lines.push(format!("{}{hint}", effect.problem));
+        if effect.kind == NO_LEADER {
+            let affected = assessment.diagnosis.affected(Impact::NoLeader);
+            lines.extend(affected.into_iter().take(NAMED_MAX).map(|partition| examined.copies(partition)));
         }
-        if impact == Impact::NoLeader {
-            lines.extend(affected.iter().take(PARTITIONS_SHOWN_MAX).map(|partition| examined.copies(partition)));
-        }
-    }
-    if let count @ 1.. = with(Impact::UnderReplicated).len() {
-        lines.push(format!("{} working, but with replicas out of sync", plural(count, "partition")));
     }
     lines.extend([String::new(), "What to do:".into()]);
-    let damaged = examined.damaged();
-    let is_explained =
-        |cause: &&Cause| matches!(cause, Cause::Broker(id, BrokerFault::LogFailed) if examined.has_damage(*id));
-    let mut steps: Vec<_> = diagnosis
-        .causes
-        .iter()
-        .filter(|cause| !is_explained(cause))
-        .map(|cause| advice(cause, &examined.survey))
-        .collect();
-    steps.extend(findings.iter().map(|one| one.advice.clone()));
-    let needs_election = |partition: &&(String, i32)| damaged.iter().all(|one| one.partition != **partition);
-    if with(Impact::NoLeader).iter().any(needs_election) && examined.survey.quorum != QuorumResponse::Missing {
-        let election = "A partition gets a leader when all brokers that may have its records run with their own data directories. If \
-                        that will not happen, run `klamm cluster elect`: it shows what would be lost, and elects the best copies.";
-        steps.insert(
-            steps.len() - usize::from(!examined.set_aside(|kind| kind == SetAsideKind::Missing).is_empty()),
-            election.into(),
-        );
-    }
+    let mut faults = Vec::from_iter(assessment.findings().filter(|one| one.fails_health && !one.next_step.is_empty()));
+    // Records can only be put back after the elections.
+    faults.sort_by_key(|fault| fault.kind == SET_ASIDE);
     let mut seen = BTreeSet::new();
-    steps.retain(|step| seen.insert(step.clone()));
-    lines.extend(steps.iter().map(|step| format!("* {step}")));
+    faults.retain(|fault| seen.insert(fault.next_step.clone()));
+    lines.extend(faults.iter().map(|fault| format!("* {}", fault.next_step)));
     lines.iter().map(|line| printable(line) + "\n").collect()
-}
-
-/// A topic as the first argument of a command.
-fn as_argument(topic: &str) -> String {
-    if topic.starts_with('-') { format!("-- {topic}") } else { topic.into() }
-}
-
-fn names(partitions: Vec<&(String, i32)>) -> String {
-    let name = |(topic, index): &&(String, i32)| format!("{topic}-{index}");
-    let shown = partitions.iter().take(PARTITIONS_SHOWN_MAX).map(name).collect::<Vec<_>>().join(", ");
-    match partitions.len().saturating_sub(PARTITIONS_SHOWN_MAX) {
-        0 => shown,
-        more => format!("{shown} and {more} more (-o json lists all)"),
-    }
 }

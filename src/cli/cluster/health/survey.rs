@@ -10,10 +10,10 @@
 //! * nodes are asked at the same time, and each question has a deadline, so that frozen nodes cost one timeout together;
 //! * partitions come from a broker that reaches the active controller, if any does.
 
-use super::findings::Examination;
 use crate::client::{Connection, Error, Settings, address, check, open_socket, quorum_request, topic_name};
 use crate::cluster::nodes::{partition_states, setting_request};
 use crate::tools::balance::{BrokerFault, PartitionState, QuorumResponse, Survey};
+use crate::tools::health::Examination;
 use crate::wire::{ErrorCode, failed_links, founding, refused_leads};
 use futures_util::future::{join, join_all, select_ok};
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
@@ -23,7 +23,7 @@ use kafka_protocol::messages::{
     DescribeClusterRequest, DescribeLogDirsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
     MetadataResponse,
 };
-use klamm_services::recovery::query::{Findings, Obstacle, Query};
+use klamm_services::recovery::query::{Findings, Query};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -87,22 +87,23 @@ pub(super) async fn examine(settings: &Settings) -> Result<Examination, Error> {
     if survey.quorum == QuorumResponse::Missing {
         find_waiting(&mut survey, &view).await;
     }
-    let findings = ask_for_findings(&mut survey, &view, settings).await;
-    let ill = survey.diagnose().partitions;
+    let reports = ask_for_findings(&survey, &view, settings).await;
+    let mut examined = Examination::new(survey, reports);
+    let ill = examined.survey.diagnose().partitions;
     if !ill.is_empty() {
         let topics = ill.iter().map(|ill| ill.partition.0.as_str()).collect();
         // The partitions are reported in any case. Without the setting, some of them only seem to take writes.
         let required = min_insync_replicas(&view.address, settings, topics).await.unwrap_or_default();
-        for ((topic, _), partition) in &mut survey.partitions {
+        for ((topic, _), partition) in &mut examined.survey.partitions {
             partition.min_isr = required.get(topic).copied().unwrap_or(1);
         }
     }
-    Ok(Examination { survey, findings })
+    Ok(examined)
 }
 
 /// Asks the brokers that serve clients. Leaves out those that lack the query, or do not allow it.
 async fn ask_for_findings(
-    survey: &mut Survey,
+    survey: &Survey,
     view: &View,
     settings: &Settings,
 ) -> BTreeMap<i32, Result<Findings, String>> {
@@ -118,21 +119,11 @@ async fn ask_for_findings(
     let mut all = BTreeMap::new();
     for (id, reply) in join_all(requests).await {
         match reply {
-            Ok(Some(found)) => {
-                if found.refusing.iter().any(|(_, obstacle)| *obstacle == Obstacle::DiskFull) {
-                    survey.brokers.entry(id).or_default().get_or_insert(BrokerFault::DiskFull);
-                }
-                if let Some(time) = found.slow_sync_ms.map(Duration::from_millis) {
-                    survey.brokers.entry(id).or_default().get_or_insert(BrokerFault::SlowDisk(time));
-                }
-                all.insert(id, Ok(found));
-            }
+            Ok(Some(found)) => drop(all.insert(id, Ok(found))),
             Err(error @ (Error::Unreachable { .. } | Error::Usage(_))) => drop(all.insert(id, Err(error.to_string()))),
             Ok(None) | Err(_) => {}
         }
     }
-    let silences = all.values().flatten().map(|found| Duration::from_millis(found.without_controller_ms));
-    survey.without_controller = silences.min().unwrap_or_default();
     all
 }
 

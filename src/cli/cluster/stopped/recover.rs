@@ -8,7 +8,7 @@ use crate::kraft::quorum::{Found, History, Losses, Quorum, Recovery};
 use crate::kraft::rebuild::{KEEPS_ALL, NOBODY, Rebuilt, read_copy, rebuild};
 use crate::runtime::Clock;
 use crate::storage::{DataDirectory, QuorumStateFile};
-use crate::types::quoted;
+use crate::types::text::quoted;
 use crate::types::{BrokerId, ClusterId, METADATA_FOLDER};
 use crate::units::plural;
 use clap::Args;

@@ -9,7 +9,7 @@ use crate::Failure;
 use crate::kraft::quorum::{History, Recovery, SKIPPED_EPOCHS};
 use crate::storage::{FoundPartition, LogOrigin, QuorumStateFile, StoredMetadata};
 use crate::types::LeaderEpoch;
-use crate::types::quoted;
+use crate::types::text::quoted;
 use std::process::ExitCode;
 
 pub async fn run(options: &NodeOptions) -> Result<ExitCode, Failure> {

@@ -1,70 +1,22 @@
 //! Formats numbers, times and record data for people.
 
-use crate::types::TopicPartition;
+use crate::types::text::visible;
+pub(in crate::console) use crate::types::text::{bytes, count, counted, duration, list, name};
 use crate::types::{IsoTime, TimestampMs};
-use bytesize::ByteSize;
 use serde::de::IgnoredAny;
 use std::fmt::Write;
-use std::time::Duration;
 
 /// The bytes in a hex dump, at most.
 const DUMPED_BYTES: usize = 4096;
-
-/// A number with thousands separators: `12,345`.
-pub(in crate::console) fn count(number: impl TryInto<i64>) -> String {
-    let number = number.try_into().unwrap_or(i64::MAX);
-    let digits = number.unsigned_abs().to_string();
-    let groups: Vec<&str> =
-        digits.as_bytes().rchunks(3).rev().map(|group| std::str::from_utf8(group).unwrap_or("")).collect();
-    let sign = if number < 0 { "−" } else { "" };
-    format!("{sign}{}", groups.join(","))
-}
 
 /// A number with one decimal if it is small, and none otherwise.
 pub(super) fn rounded(number: f64) -> String {
     if number < 10.0 && number.fract() != 0.0 { format!("{number:.1}") } else { count(number.round() as i64) }
 }
 
-/// A number with its noun: `1 partition`, `2 partitions`.
-pub(in crate::console) fn counted(number: impl TryInto<i64>, noun: &str) -> String {
-    let number = count(number);
-    format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
-}
-
 /// A sum, marked as a lower bound if it is partial.
 pub(in crate::console) fn at_least(sum: String, is_partial: bool) -> String {
     if is_partial { format!("at least {sum}") } else { sum }
-}
-
-/// A number of partitions and the first names. Those of internal topics come last.
-pub(in crate::console) fn partitions(all: &[TopicPartition]) -> String {
-    const NAMED_MAX: usize = 10;
-    let (internal, others): (Vec<_>, Vec<_>) = all.iter().partition(|name| name.topic.is_internal());
-    let named = list(others.iter().chain(&internal).take(NAMED_MAX));
-    format!("{} ({named}{})", counted(all.len(), "partition"), if all.len() > NAMED_MAX { ", …" } else { "" })
-}
-
-/// A name that a client chose. It may be empty, or contain invisible characters.
-pub(in crate::console) fn name(name: &str) -> String {
-    if name.trim().is_empty() { "(empty name)".into() } else { visible(name) }
-}
-
-/// A size in binary units: `1.2 MiB`.
-pub(in crate::console) fn bytes(number: u64) -> String {
-    ByteSize(number).display().iec().to_string()
-}
-
-/// A duration in its largest suitable unit: `5 min`.
-pub(in crate::console) fn duration(time: Duration) -> String {
-    const UNITS: [(u64, &str); 4] = [(86_400, "d"), (3600, "h"), (60, "min"), (1, "s")];
-    if (1..10).contains(&time.as_secs()) {
-        return format!("{:.1} s", time.as_secs_f64());
-    }
-    match UNITS.iter().find(|(seconds, _)| time.as_secs() >= 2 * seconds) {
-        Some((seconds, unit)) => format!("{} {unit}", time.as_secs() / seconds),
-        None if time.as_millis() >= 10 => format!("{} ms", time.as_millis()),
-        None => format!("{:.1} ms", time.as_secs_f64() * 1000.0),
-    }
 }
 
 /// A time in UTC: `2026-12-21 08:15:30.250`.
@@ -80,11 +32,6 @@ pub(in crate::console) fn time(at: TimestampMs) -> String {
 pub(in crate::console) fn iso_time(at: TimestampMs) -> Option<String> {
     let milliseconds = u64::try_from(at.0).ok()?;
     IsoTime::format(i128::from(milliseconds) * 1_000_000, 3).map(|time| time + "Z")
-}
-
-/// The items of a list, separated by commas.
-pub(in crate::console) fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
-    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
 }
 
 /// Record data, formatted by what it contains.
@@ -188,23 +135,6 @@ fn indented(json: &str) -> String {
     written
 }
 
-/// Escapes invisible characters and those that change the direction of text.
-fn visible(text: &str) -> String {
-    let is_hidden = |letter: char| {
-        (letter.is_control() && !matches!(letter, '\n' | '\t'))
-            || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
-    };
-    let mut written = String::with_capacity(text.len());
-    for letter in text.chars() {
-        if is_hidden(letter) {
-            written.extend(letter.escape_unicode());
-        } else {
-            written.push(letter);
-        }
-    }
-    written
-}
-
 fn hexadecimal(bytes: &[u8]) -> String {
     let mut lines = String::new();
     for (at, row) in bytes.chunks(16).enumerate() {
@@ -222,6 +152,7 @@ fn hexadecimal(bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
 
     #[test]
     fn numbers_and_times_are_formatted_for_people() {

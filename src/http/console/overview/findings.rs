@@ -1,22 +1,21 @@
 //! What needs attention: the findings on the first page, each with its next step.
 //!
-//! To report something new, write a function like those below and call it in [`find`]. What only a broker itself can
-//! check belongs in `reports/local_findings.rs`.
+//! The findings about the cluster come from `tools::health`, as for `klamm cluster health`. This file adds those that depend on the
+//! viewer's permissions or on the history of lags.
 
-use super::cluster_findings::{check_nodes, check_partitions};
+use super::examination::examine;
 use crate::client::admin::{GroupLag, partition_key};
 use crate::console::address::group_address;
 use crate::console::groups;
 use crate::console::html::text::{count, counted, duration, name};
 use crate::console::partition::AnyPartition;
-use crate::console::reports::{Finding, Harm, Reports};
+use crate::console::reports::Reports;
 use crate::console::request::PageRequest;
 use crate::console::topics::takes_dead_letters;
-use crate::console::transactions;
 use crate::security::Resource;
 use crate::snapshot::Snapshot;
 use crate::tools::redrive;
-use crate::types::{GroupId, PartitionIndex, TimestampMs, TopicPartition};
+use crate::types::{Finding, GroupId, Harm, PartitionIndex, TimestampMs, TopicPartition};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -33,46 +32,38 @@ const NAMED_MAX: usize = 5;
 pub(super) fn find(request: &PageRequest, snapshot: &Snapshot, reports: &Reports) -> Vec<Finding> {
     let mut findings = Vec::new();
     if request.may_describe(Resource::Cluster) {
-        findings.extend(check_nodes(request, snapshot));
-        findings.extend(check_partitions(request, snapshot));
-        findings.extend(check_brokers(request, snapshot, reports));
+        findings.extend(check_cluster(request, snapshot, reports));
     }
     // Each of these leaves out what the viewer may not see.
-    findings.extend(check_transactions(request));
     findings.extend(check_share_groups(request, reports));
     findings.extend(check_dead_letters(request, snapshot));
     findings.extend(check_groups(request, snapshot, reports));
-    findings.sort_by_key(|finding| finding.harm);
+    // Nothing else can be repaired without a controller.
+    findings.sort_by_key(|finding| (finding.harm, finding.kind != "no_controller"));
     findings
 }
 
-fn check_transactions(request: &PageRequest) -> Vec<Finding> {
-    let hanging = transactions::count_hanging(request);
-    let problem =
-        format!("{} stayed open for longer than transaction.max.timeout.ms.", counted(hanging, "transaction"));
-    let next_step = "Abort them: consumers of committed records cannot read past an open transaction.";
-    Vec::from_iter(
-        (hanging > 0).then(|| Harm::Outage.finding("hanging_transactions", problem, next_step).at("transactions")),
-    )
+fn check_cluster(request: &PageRequest, snapshot: &Snapshot, reports: &Reports) -> Vec<Finding> {
+    let examined = examine(request, &snapshot.image, reports);
+    let mut assessment = examined.assess(Some(snapshot.node_id.0));
+    let checked = request.wait(examined.investigate(&mut assessment, &request.admin));
+    let unchecked = checked.err().map(|error| {
+        let problem = format!("Open transactions were not checked: {error}");
+        Harm::Notice.finding("unchecked_transactions", problem, "Run `klamm txn hanging`.")
+    });
+    let all = assessment.findings().cloned().chain(unchecked);
+    all.map(|finding| Finding { problem: sentence(&finding.problem), ..finding }).collect()
 }
 
-/// The findings of each broker about itself. Those of other brokers start with their IDs.
-fn check_brokers(request: &PageRequest, snapshot: &Snapshot, reports: &Reports) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    if request.running.context.is_fenced() {
-        let problem = "This broker is fenced: the controllers do not let it lead partitions.";
-        let next_step = "Check that it can reach the controllers. Its log has the reason.";
-        findings.push(Harm::Outage.finding("fenced", problem, next_step).at("cluster"));
+/// A phrase of `klamm cluster health` as a sentence. One that begins with the name of a partition keeps its case.
+fn sentence(phrase: &str) -> String {
+    let mut sentence = format!("{}.", phrase.trim_end_matches('.'));
+    let begins_with_word =
+        phrase.split(' ').next().is_some_and(|word| word.bytes().all(|byte| byte.is_ascii_lowercase()));
+    if begins_with_word {
+        sentence[..1].make_ascii_uppercase();
     }
-    for (broker, report) in reports.by_broker() {
-        for mut finding in report.findings.iter().cloned() {
-            if broker != snapshot.node_id.0 {
-                finding.problem = format!("Broker {broker} reports: {}", finding.problem);
-            }
-            findings.push(finding);
-        }
-    }
-    findings
+    sentence
 }
 
 fn check_share_groups(request: &PageRequest, reports: &Reports) -> Vec<Finding> {

@@ -1,6 +1,6 @@
 //! The first page: what needs attention, key figures, charts, and the busiest topics and slowest groups.
 
-pub(super) mod cluster_findings;
+pub(super) mod examination;
 mod findings;
 
 use super::groups::{self, GroupRow, Groups};
@@ -9,13 +9,14 @@ use super::html::layout::{Head, Section, Tone, badge, live, tile};
 use super::html::table::{Column, table};
 use super::html::text::{at_least, bytes, count};
 use super::page::Page;
-use super::reports::{self, Finding, Harm, Query, Report, Reports};
+use super::reports::{self, Query, Report, Reports};
 use super::request::PageRequest;
 use super::topics::{self, TopicRow};
 use crate::error::HttpError;
 use crate::metadata::Topic;
 use crate::security::Resource;
 use crate::snapshot::Snapshot;
+use crate::types::{Finding, Harm};
 use maud::{Markup, html};
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -181,7 +182,7 @@ impl Overview {
                     (harm(finding.harm))
                     div {
                         p.what { @match &finding.link { Some(link) => a href=(link) { (finding.problem) }, None => (finding.problem) } }
-                        p.note { (finding.next_step) }
+                        @if !finding.next_step.is_empty() { p.note { (finding.next_step) } }
                     }
                 } } }
             }

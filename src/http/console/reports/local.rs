@@ -1,6 +1,5 @@
 //! Builds the report of this broker, for its own console and for those of the others.
 
-use super::local_findings::{broker_findings, share_findings};
 use super::report::{Load, Origin, Query, Report, TopicClient, TopicDetails, TopicFigures};
 use crate::RunningBroker;
 use crate::history::{History, Sample};
@@ -8,6 +7,7 @@ use crate::metadata::Topic;
 use crate::partition::{HostedTopic, LookupError, Partition};
 use crate::server::api::{Client, Reporter, TopicAccess};
 use crate::types::{BrokerId, PartitionIndex};
+use klamm_services::health::shares;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,10 +32,26 @@ pub(super) fn build(running: &RunningBroker, query: &Query) -> Report {
     add_clients(&mut report, &running.context.server.clients(), query);
     add_reporting_clients(&mut report, running, query);
     if query.overview {
-        report.findings = broker_findings(running);
-        report.share_findings = share_findings(&running.context.services);
+        add_findings(&mut report, running);
+    }
+    if query.restart {
+        let services = &running.context.services;
+        report.restart_obstacles = services.checks.restart_obstacles(&services.partitions, &services.clock);
     }
     report
+}
+
+fn add_findings(report: &mut Report, running: &RunningBroker) {
+    let Some(services) = &running.context.services.broker else { return };
+    report.share_findings = shares::check(&services.shares);
+    if services.partitions.disk().is_stuck() {
+        report.data = Some(Err("its disk hangs".into()));
+        return;
+    }
+    let local = services.local_data(services.service_findings());
+    let mut data = local.findings().map_err(|error| error.to_string());
+    report.findings = data.as_mut().map_or_else(|_| local.finding_list(), |data| std::mem::take(&mut data.list));
+    report.data = Some(data);
 }
 
 fn add_topics(report: &mut Report, running: &RunningBroker, query: &Query) {

@@ -4,12 +4,9 @@
 //! * a report is only built for a page that is being shown;
 //! * a page names each broker whose report it lacks.
 
-mod finding;
 mod gather;
 mod local;
-mod local_findings;
 mod report;
 
-pub(super) use finding::{Finding, Harm};
 pub(super) use gather::Reports;
 pub(super) use report::{Load, Origin, Query, Report, TopicClient, TopicFigures};

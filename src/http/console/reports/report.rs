@@ -4,9 +4,11 @@
 //! * brokers of different versions exchange these types as JSON. Fields may be added, with a default, but keep their names and meanings;
 //! * a report is not filtered by permissions. The page does that.
 
-use super::finding::Finding;
 use crate::client_metrics::ClientReport;
 use crate::history::TopicRates;
+use crate::types::Finding;
+use klamm_services::health::shares::ShareFinding;
+use klamm_services::recovery::query::{Findings, RestartObstacles};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -20,6 +22,8 @@ pub(in crate::console) struct Query {
     pub topic: Option<String>,
     /// [`Report::load`] and the findings.
     pub overview: bool,
+    /// [`Report::restart_obstacles`].
+    pub restart: bool,
     /// [`Report::growing_groups`].
     pub trends: bool,
     /// [`Report::lags`] of this group.
@@ -47,6 +51,9 @@ pub(in crate::console) struct Report {
     /// What needs attention on the broker itself.
     pub findings: Vec<Finding>,
     pub share_findings: Vec<ShareFinding>,
+    /// The state of its data, or why that is unknown, without the list in [`Report::findings`]. Earlier releases do not report it.
+    pub data: Option<Result<Findings, String>>,
+    pub restart_obstacles: RestartObstacles,
     /// The groups that the broker coordinates, and whose lag is growing.
     pub growing_groups: HashSet<String>,
     /// The series of a group's lag in records.
@@ -107,14 +114,6 @@ pub(in crate::console) struct Load {
     pub sent_bytes: Vec<u64>,
     pub produce_micros: Vec<u64>,
     pub fetch_micros: Vec<u64>,
-}
-
-/// A finding for viewers who may describe both a share group and a topic.
-#[derive(Debug, Serialize, Deserialize)]
-pub(in crate::console) struct ShareFinding {
-    pub group: String,
-    pub topic: String,
-    pub finding: Finding,
 }
 
 /// What the connections in one row of the page of clients have in common.

@@ -6,11 +6,13 @@ use crate::mirror::query as mirror;
 use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
 use crate::tier::{Tier, query as tier};
+use crate::types::Finding;
 use crate::wire::ErrorCode;
 use crate::wire::extensions::{MIRROR_TAG, RECOVERY_TAG, REGISTRY_TAG, REPORT_TAG, SCHEMA_APPEND_TAG, TIER_TAG};
 use crate::wire::messages::DescribeLogDirsResponse;
 use bytes::Bytes;
-use klamm_services::recovery::{LocalData, query as recovery};
+use klamm_services::health::shares;
+use klamm_services::recovery::query as recovery;
 use std::collections::BTreeMap;
 use std::sync::Weak;
 
@@ -83,16 +85,8 @@ async fn describe_mirrors(services: &Services, call: &Call<'_>, query: &[u8]) ->
 async fn recover(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<Vec<u8>, ErrorCode> {
     use recovery::Query;
     let query = serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)?;
-    let local = LocalData {
-        partitions: services.partitions.clone(),
-        image: services.image(),
-        clock: services.clock.clone(),
-        repairs: services.repairs(),
-        without_controller: services.membership.time_without_controller(),
-        has_given_way: services
-            .peer_health()
-            .is_some_and(|health| health.disk_status(services.partitions.disk()).has_given_way),
-    };
+    let is_for_findings = matches!(query, Query::Findings) && call.allows(Operation::Describe, Resource::Cluster);
+    let local = services.local_data(if is_for_findings { visible_findings(services, call) } else { Vec::new() });
     let on_cluster = |operation| call.authorize(operation, Resource::Cluster);
     let on_topic = |operation, topic: &str| {
         on_cluster(Operation::Alter).and_then(|()| call.authorize(operation, Resource::Topic(topic)))
@@ -117,4 +111,11 @@ async fn recover(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<V
         services.after_repair()().await;
     }
     Ok(reply.into())
+}
+
+fn visible_findings(services: &Services, call: &Call<'_>) -> Vec<Finding> {
+    let may_describe = |resource: Resource<'_>| call.allows(Operation::Describe, resource);
+    let mut of_shares = shares::check(&services.shares);
+    of_shares.retain(|one| may_describe(Resource::Group(&one.group)) && may_describe(Resource::Topic(&one.topic)));
+    services.service_findings().into_iter().chain(of_shares.into_iter().map(|one| one.finding)).collect()
 }

@@ -1,9 +1,11 @@
 //! The words for each cause of a problem, and the next step.
 
+use crate::balance::{BrokerFault, Cause, QuorumResponse, Survey};
 use crate::peers::{NO_MAJORITY, RECOVERY_ADVISED_AFTER};
-use crate::tools::balance::{BrokerFault, Cause, QuorumResponse, Survey};
+use crate::types::Harm;
 
-pub(super) fn describe(cause: &Cause) -> String {
+/// What is wrong, as a phrase.
+pub fn describe(cause: &Cause) -> String {
     match cause {
         Cause::Broker(id, BrokerFault::Down(reason)) => format!("broker {id} is down ({reason})"),
         Cause::Broker(id, BrokerFault::Waiting) => {
@@ -33,6 +35,24 @@ pub(super) fn describe(cause: &Cause) -> String {
         Cause::SecondCluster(address) => {
             format!("two clusters have this ID: the controller at {address} belongs to the other one")
         }
+    }
+}
+
+/// The harm and the kind of a cause's finding.
+pub(super) fn classify(cause: &Cause) -> (Harm, &'static str) {
+    match cause {
+        Cause::Broker(_, BrokerFault::Down(_) | BrokerFault::Waiting) => (Harm::Risk, "brokers_down"),
+        Cause::Broker(_, BrokerFault::OtherCluster(_)) | Cause::SecondCluster(_) => (Harm::Outage, "second_cluster"),
+        Cause::Broker(_, BrokerFault::Fenced | BrokerFault::FencedWithFailedDisk) => (Harm::Outage, "fenced"),
+        Cause::Broker(_, BrokerFault::DiskFailed) => (Harm::Outage, "data_directory"),
+        Cause::Broker(_, BrokerFault::LogFailed) => (Harm::Risk, "offline_partitions"),
+        Cause::Broker(_, BrokerFault::DiskFull) => (Harm::Outage, "disk_full"),
+        Cause::Broker(_, BrokerFault::SlowDisk(_)) => (Harm::Risk, "slow_disk"),
+        Cause::Broker(_, BrokerFault::CutOff) | Cause::FailedLink(..) => (Harm::Risk, "failed_link"),
+        Cause::Broker(_, BrokerFault::Behind) => (Harm::Risk, "broker_behind"),
+        Cause::NoController => (Harm::Outage, "no_controller"),
+        Cause::Voter(_) => (Harm::Risk, "controller_behind"),
+        Cause::OlderMetadata => (Harm::Outage, "older_metadata"),
     }
 }
 

@@ -1,65 +1,57 @@
 //! Turns what the brokers have found in their own data into problems, each with the next step.
 
-use super::names;
-use crate::client::admin::Suspects;
-use crate::client::{Cluster, Error, Settings};
+use super::{Examination, Located, names};
+use crate::balance::{BrokerFault, QuorumResponse};
+use crate::client::Error;
+use crate::client::admin::{Admin, Suspects};
 use crate::runtime::WrongClock;
 use crate::storage::SetAsideKind;
-use crate::tools::balance::{BrokerFault, QuorumResponse, Survey};
-use crate::types::Offset;
-use crate::units::{plural, time};
+use crate::types::text::{argument, duration};
+use crate::types::{Harm, Offset};
 use klamm_services::recovery::query::{Findings, Obstacle, PartitionName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-/// What the cluster and its brokers report.
-pub(super) struct Examination {
-    pub(super) survey: Survey,
-    /// By broker; an error if one that serves clients does not answer this question.
-    pub(super) findings: BTreeMap<i32, Result<Findings, String>>,
-}
-
-/// Something that is wrong.
-pub(super) struct Finding {
-    pub(super) partition: Option<PartitionName>,
-    pub(super) text: String,
-    pub(super) advice: String,
-}
+/// The kind of the finding about records that a partition may lack.
+pub const SET_ASIDE: &str = "records_set_aside";
 
 /// A partition, with the damage of the in-sync replica that has least.
-pub(in crate::cluster) struct DamagedPartition {
-    pub(in crate::cluster) partition: PartitionName,
-    pub(in crate::cluster) broker: i32,
+pub struct DamagedPartition {
+    pub partition: PartitionName,
+    pub broker: i32,
     /// None if its log does not open.
     offsets: Vec<Range<Offset>>,
-    pub(in crate::cluster) has_good_copy: bool,
+    pub has_good_copy: bool,
     /// The replicas whose brokers are down.
-    pub(in crate::cluster) absent: Vec<i32>,
+    pub absent: Vec<i32>,
     /// The log is offline, and this running broker has an intact one, which may be behind.
-    pub(in crate::cluster) successor: Option<i32>,
+    pub successor: Option<i32>,
 }
 
 impl fmt::Display for DamagedPartition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{} is damaged on broker {}", self.partition.0, self.partition.1, self.broker)?;
         let Some(first) = self.offsets.first() else { return write!(f, ", at unknown offsets: its log is offline") };
-        write!(f, ": {} from offset {} on", plural(count(&self.offsets), "record"), first.start)
+        write!(f, ": {} from offset {} on", super::plural(count(&self.offsets), "record"), first.start)
     }
 }
 
 impl Examination {
-    fn each(&self) -> impl Iterator<Item = (i32, &Findings)> {
-        self.findings.iter().filter_map(|(id, found)| Some((*id, found.as_ref().ok()?)))
+    pub(super) fn each(&self) -> impl Iterator<Item = (i32, &Findings)> {
+        self.reports.iter().filter_map(|(id, found)| Some((*id, found.as_ref().ok()?)))
     }
 
     /// The problems that need no further request.
-    pub(super) fn problems(&self) -> Vec<Finding> {
+    pub(super) fn data_findings(&self) -> Vec<Located> {
         let mut all: Vec<_> = self.damaged().into_iter().map(damage).collect();
-        let mut add = |text, advice| all.push(Finding { partition: None, text, advice });
-        for (id, error) in self.findings.iter().filter_map(|(id, found)| Some((id, found.as_ref().err()?))) {
+        let mut add = |(harm, kind): (Harm, &'static str), problem: String, next_step: String| {
+            all.push(Located { finding: harm.finding(kind, problem, next_step).failing(), partition: None });
+        };
+        for (id, error) in self.reports.iter().filter_map(|(id, found)| Some((id, found.as_ref().err()?))) {
             add(
+                (Harm::Risk, "data_directory"),
                 format!("the state of the data of broker {id} is unknown ({error})"),
                 format!("Check the disk of broker {id}, and its log."),
             );
@@ -70,7 +62,11 @@ impl Examination {
                     "If the earlier data directory of broker {id} still exists, start the broker with it. Change one \
                      node at a time, and wait until it is ready."
                 );
-                add(format!("broker {id} has another data directory than before"), advice);
+                add(
+                    (Harm::Risk, "new_directory"),
+                    format!("broker {id} has another data directory than before"),
+                    advice,
+                );
             }
             let mut refusing = BTreeMap::<_, Vec<_>>::new();
             found
@@ -91,13 +87,17 @@ impl Examination {
                         "Raise max.message.bytes of these topics, or let `klamm restore --topic` finish.".into(),
                     ),
                 };
-                add(format!("broker {id} accepts no records for {}: {cause}", names(partitions)), advice);
+                add(
+                    (Harm::Outage, "no_writes"),
+                    format!("broker {id} accepts no records for {}: {cause}", names(partitions)),
+                    advice,
+                );
             }
         }
         let clocks: BTreeMap<_, _> =
             self.each().flat_map(|(_, found)| &found.wrong_clocks).map(|clock| (clock.node, clock)).collect();
         for WrongClock { node, ahead_ms, is_outvoted } in clocks.into_values() {
-            let by = time(Duration::from_secs(ahead_ms.unsigned_abs() / 1000));
+            let by = duration(Duration::from_secs(ahead_ms.unsigned_abs() / 1000));
             let direction = if *ahead_ms > 0 { "ahead of" } else { "behind" };
             let (others, wrong) = if *is_outvoted {
                 ("the majority", format!("node {node}"))
@@ -105,15 +105,21 @@ impl Examination {
                 ("another one", "the nodes".into())
             };
             let advice = format!("Correct the time on {wrong}. Until then, records and offsets there do not expire.");
-            add(format!("the clock of node {node} is {by} {direction} {others}"), advice);
+            add((Harm::Risk, "wrong_clock"), format!("the clock of node {node} is {by} {direction} {others}"), advice);
         }
         if let missing @ [_, ..] = &self.set_aside(|kind| kind == SetAsideKind::Missing)[..] {
             let advice = "When these partitions have leaders, run `klamm cluster set-aside --put-back --to set-aside`. It puts the \
                           records back at their offsets, or else into the topic set-aside.";
             add(
+                (Harm::Risk, SET_ASIDE),
                 format!("records that may have been acknowledged were set aside from {}", names(missing.to_vec())),
                 advice.into(),
             );
+        }
+        if let harmless @ [_, ..] = &self.set_aside(|kind| kind != SetAsideKind::Missing)[..] {
+            let problem = format!("spare or uncommitted records of {} were set aside", names(harmless.to_vec()));
+            let finding = Harm::Notice.finding("stray_directories", problem, "See `klamm cluster set-aside`.");
+            all.push(Located { finding, partition: None });
         }
         all
     }
@@ -125,7 +131,7 @@ impl Examination {
     }
 
     /// Where the copies of a partition without a leader end.
-    pub(super) fn copies(&self, partition: &PartitionName) -> String {
+    pub fn copies(&self, partition: &PartitionName) -> String {
         let describe = |id: &i32| {
             let found = self.each().filter(|(broker, _)| broker == id).flat_map(|(_, found)| &found.copies);
             let end = found.filter(|(name, _)| name == partition).map(|(_, end)| end.to_string()).next();
@@ -139,7 +145,8 @@ impl Examination {
         self.each().any(|(id, found)| id == broker && !found.damaged.is_empty())
     }
 
-    pub(super) fn damaged(&self) -> Vec<DamagedPartition> {
+    /// The damage that the running brokers have found.
+    pub fn damaged(&self) -> Vec<DamagedPartition> {
         let mut by_partition = BTreeMap::<_, BTreeMap<_, _>>::new();
         for (id, found) in self.each() {
             found
@@ -158,7 +165,7 @@ impl Examination {
             let mut intact =
                 self.each().filter(|(id, found)| offsets.is_empty() && !replicas.contains_key(id) && has_copy(found));
             // Apache Kafka and earlier releases do not report their damage.
-            let is_good = |id: &i32| !is_down(id) && self.findings.contains_key(id) && !replicas.contains_key(id);
+            let is_good = |id: &i32| !is_down(id) && self.reports.contains_key(id) && !replicas.contains_key(id);
             Some(DamagedPartition {
                 partition: name.clone(),
                 broker: *broker,
@@ -172,29 +179,26 @@ impl Examination {
     }
 
     /// What keeps the brokers from using their bucket.
-    pub(super) async fn bucket_failure(&self, settings: &Settings) -> Option<Finding> {
+    pub(super) async fn bucket_failure(&self, admin: &Admin) -> Option<Located> {
         self.each().find(|(_, found)| found.has_bucket)?;
-        let report =
-            async { klamm_services::tier::query::gather(&Cluster::connect(settings.clone()).await?.router()).await };
-        let text = match report.await {
+        let problem = match klamm_services::tier::query::gather(admin.router()).await {
             Ok(report) => format!("the bucket is not up to date ({})", report.failure()?),
             Err(error) => format!("the state of the bucket is unknown ({error})"),
         };
-        Some(Finding { partition: None, text, advice: "Run `klamm tier status`.".into() })
+        let finding = Harm::Risk.finding("bucket_failing", problem, "Run `klamm tier status`.");
+        Some(Located { finding: finding.at("bucket").failing(), partition: None })
     }
 
     /// The open transactions that no coordinator will end. All coordinators must be available.
-    pub(super) async fn hanging_transactions(&self, settings: &Settings) -> Result<Vec<Finding>, Error> {
-        if self.each().all(|(_, found)| found.idle_transactions.is_empty()) {
+    pub(super) async fn hanging_transactions(&self, admin: &Admin) -> Result<Vec<Located>, Error> {
+        let Some((broker, _)) = self.each().find(|(_, found)| !found.idle_transactions.is_empty()) else {
             return Ok(Vec::new());
-        }
-        let cluster = Cluster::connect(settings.clone()).await?;
-        if !crate::txn::may_describe_all(&cluster).await {
-            eprintln!("klamm: open transactions were not checked, which needs Describe on all transactional IDs");
-            return Ok(Vec::new());
+        };
+        if let Err(Error::Refused(_)) = admin.check_transaction_access(broker).await {
+            return Err(Error::Usage("that needs Describe on all transactional IDs".into()));
         }
         let aside = self.set_aside(|kind| kind == SetAsideKind::Missing);
-        let (admin, mut suspects) = (cluster.admin(), Vec::new());
+        let mut suspects = Vec::new();
         for (leader, found) in self.each() {
             // Records that were set aside may have the marker.
             for partition in found.idle_transactions.iter().filter(|one| aside.binary_search(one).is_err()) {
@@ -208,17 +212,14 @@ impl Examination {
         admin.coordinated_transactions().await.complete()?;
         admin.retain_hanging(&mut suspects).await?;
         let hanging = suspects.iter().flat_map(|one| one.open.iter().map(|open| (&one.partition, open)));
-        let findings = hanging.map(|((topic, index), open)| Finding {
-            partition: Some((topic.clone(), *index)),
-            text: format!(
-                "a transaction hangs in {topic}-{index}, and blocks read_committed at offset {}",
-                open.first_offset
-            ),
-            advice: format!(
-                "Run `klamm txn abort --producer-id {} {} {index}`.",
-                open.producer_id,
-                super::as_argument(topic)
-            ),
+        let findings = hanging.map(|((topic, index), open)| {
+            let offset = open.first_offset;
+            let problem =
+                format!("a transaction hangs in {topic}-{index}, and blocks read_committed at offset {offset}");
+            let next_step =
+                format!("Run `klamm txn abort --producer-id {} {} {index}`.", open.producer_id, argument(topic));
+            let finding = Harm::Outage.finding("hanging_transactions", problem, next_step);
+            Located { finding: finding.at("transactions").failing(), partition: Some((topic.clone(), *index)) }
         });
         Ok(findings.collect())
     }
@@ -228,7 +229,7 @@ fn count(ranges: &[Range<Offset>]) -> i64 {
     ranges.iter().map(|offsets| offsets.end.0 - offsets.start.0).sum()
 }
 
-fn damage(damaged: DamagedPartition) -> Finding {
+fn damage(damaged: DamagedPartition) -> Located {
     let advice = match damaged.absent.first() {
         _ if damaged.has_good_copy => format!(
             "Wait until broker {} has repaired its replicas from good ones, and check its disk.",
@@ -242,5 +243,9 @@ fn damage(damaged: DamagedPartition) -> Finding {
         }
         None => "Run `klamm cluster skip-damage`. It takes what other replicas or a bucket have, and gives up the other damaged records.".into(),
     };
-    Finding { text: damaged.to_string(), partition: Some(damaged.partition), advice }
+    let finding = Harm::Risk.finding("damaged_replicas", damaged.to_string(), advice);
+    Located {
+        finding: finding.at(format!("topics/{}", damaged.partition.0)).failing(),
+        partition: Some(damaged.partition),
+    }
 }

@@ -1,0 +1,103 @@
+//! Formats numbers, times and names for sentences, links and commands that people read.
+
+use super::TopicPartition;
+use bytesize::ByteSize;
+use std::fmt::Write;
+use std::time::Duration;
+
+/// A number with thousands separators: `12,345`.
+pub fn count(number: impl TryInto<i64>) -> String {
+    let number = number.try_into().unwrap_or(i64::MAX);
+    let digits = number.unsigned_abs().to_string();
+    let groups: Vec<&str> =
+        digits.as_bytes().rchunks(3).rev().map(|group| std::str::from_utf8(group).unwrap_or("")).collect();
+    let sign = if number < 0 { "−" } else { "" };
+    format!("{sign}{}", groups.join(","))
+}
+
+/// A number with its noun: `1 partition`, `2 partitions`.
+pub fn counted(number: impl TryInto<i64>, noun: &str) -> String {
+    let number = count(number);
+    format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
+}
+
+/// A number of partitions and the first names. Those of internal topics come last.
+pub fn partitions(all: &[TopicPartition]) -> String {
+    const NAMED_MAX: usize = 10;
+    let (internal, others): (Vec<_>, Vec<_>) = all.iter().partition(|name| name.topic.is_internal());
+    let named = list(others.iter().chain(&internal).take(NAMED_MAX));
+    format!("{} ({named}{})", counted(all.len(), "partition"), if all.len() > NAMED_MAX { ", …" } else { "" })
+}
+
+/// A name that a client chose. It may be empty, or contain invisible characters.
+pub fn name(name: &str) -> String {
+    if name.trim().is_empty() { "(empty name)".into() } else { visible(name) }
+}
+
+/// A size in binary units: `1.2 MiB`.
+pub fn bytes(number: u64) -> String {
+    ByteSize(number).display().iec().to_string()
+}
+
+/// A duration in its largest suitable unit: `5 min`.
+pub fn duration(time: Duration) -> String {
+    const UNITS: [(u64, &str); 4] = [(86_400, "d"), (3600, "h"), (60, "min"), (1, "s")];
+    if (1..10).contains(&time.as_secs()) {
+        return format!("{:.1} s", time.as_secs_f64());
+    }
+    match UNITS.iter().find(|(seconds, _)| time.as_secs() >= 2 * seconds) {
+        Some((seconds, unit)) => format!("{} {unit}", time.as_secs() / seconds),
+        None if time.as_millis() >= 10 => format!("{} ms", time.as_millis()),
+        None => format!("{:.1} ms", time.as_secs_f64() * 1000.0),
+    }
+}
+
+/// The items of a list, separated by commas.
+pub fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+/// Escapes invisible characters and those that change the direction of text.
+pub fn visible(text: &str) -> String {
+    let is_hidden = |letter: char| {
+        (letter.is_control() && !matches!(letter, '\n' | '\t'))
+            || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
+    };
+    let mut written = String::with_capacity(text.len());
+    for letter in text.chars() {
+        if is_hidden(letter) {
+            written.extend(letter.escape_unicode());
+        } else {
+            written.push(letter);
+        }
+    }
+    written
+}
+
+/// Percent-encodes text for use in a URL.
+pub fn encoded(text: &str) -> String {
+    let mut written = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        match byte {
+            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'_' | b'-' => written.push(char::from(byte)),
+            _ => write!(written, "%{byte:02X}").expect("writing to a String cannot fail"),
+        }
+    }
+    written
+}
+
+/// The address of a group's page. The name is not a part of the path, because it may be empty or `..`.
+pub fn group_address(id: &str) -> String {
+    format!("group?id={}", encoded(id))
+}
+
+/// One word for a shell.
+pub fn quoted(word: &str) -> String {
+    let is_plain = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:@,".contains(c));
+    if is_plain { word.into() } else { format!("'{}'", word.replace('\'', "'\\''")) }
+}
+
+/// A name as the first positional argument of a command, after all options.
+pub fn argument(name: &str) -> String {
+    format!("{}{}", if name.starts_with('-') { "-- " } else { "" }, quoted(name))
+}
