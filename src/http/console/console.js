@@ -126,6 +126,31 @@ function point(event) {
 
 for (const type of /** @type {const} */ (["pointermove", "pointerdown", "focusin"])) document.addEventListener(type, point);
 
+/**
+ * Makes one bar the only stop of the Tab key in its chart. The arrow keys reach the others.
+ * @param {Element | null | undefined} stop
+ */
+function makeStop(stop) {
+  for (const bar of stop?.closest(".plot")?.querySelectorAll("a") ?? []) bar.setAttribute("tabindex", bar === stop ? "0" : "-1");
+}
+
+document.addEventListener("keydown", (event) => {
+  const bar = closest(event, ".plot a");
+  if (!bar || event.ctrlKey || event.metaKey || event.altKey) return;
+  /** @type {Record<string, Element | null | undefined>} */
+  const targets = {
+    ArrowLeft: bar.previousElementSibling,
+    ArrowRight: bar.nextElementSibling,
+    Home: bar.parentElement?.firstElementChild,
+    End: bar.parentElement?.lastElementChild,
+  };
+  const next = targets[event.key];
+  if (!(next instanceof SVGElement)) return;
+  event.preventDefault();
+  makeStop(next);
+  next.focus();
+});
+
 // Refreshing
 
 /**
@@ -292,6 +317,9 @@ function label(selector, text, isShown) {
 function enhance() {
   document.querySelectorAll("time").forEach(localizeTime);
   localizeFields();
+  for (const plot of document.querySelectorAll(".plot:has(a:not([tabindex]))")) {
+    makeStop(plot.querySelector("a[aria-current]") ?? plot.querySelector("a"));
+  }
   const isComplete = document.readyState !== "loading";
   document.querySelectorAll(`${isComplete ? "main > .content .json:not(.coloured), " : ""}[open] .json:not(.coloured)`).forEach(colour);
   if (!isComplete) return;

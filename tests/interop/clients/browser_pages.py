@@ -11,6 +11,8 @@ from confluent_kafka import ConsumerGroupTopicPartitions, ShareConsumer, TopicPa
 from confluent_kafka.admin import NewTopic
 from confluent_kafka_base import admin, consumer, delivered, now_ms, producer
 from harness import BOOTSTRAP, case, cases_for, eventually, main
+from selenium.webdriver import ActionChains, Keys
+from selenium.webdriver.common.by import By
 
 AXE = pathlib.Path(os.environ["KLAMM_TEST_AXE"]).read_text(encoding="utf-8")
 # The longest name that a topic can have.
@@ -123,6 +125,32 @@ def the_brokers_of_a_large_cluster_fit() -> None:
         document.querySelectorAll('td.number').forEach((cell, at) => { cell.textContent = at < 3 ? '10,000' : '999.9 GiB'; });
     """)
     assert not PAGE.driver.execute_script(CUT_OFF), PAGE.driver.execute_script(CUT_OFF)
+
+
+@case
+def the_whole_menu_fits_with_a_wide_font() -> None:
+    PAGE.show("/")
+    PAGE.look(1280, "light")
+    PAGE.driver.execute_script("""
+        document.body.style.fontFamily = 'Verdana, "DejaVu Sans", monospace';
+        const menu = document.querySelector('header nav');
+        for (const textContent of ['Mirrors', 'Bucket', 'Schemas']) menu.append(Object.assign(menu.lastChild.cloneNode(), { textContent }));
+    """)
+    widths = PAGE.driver.execute_script("const menu = document.querySelector('header nav'); return [menu.scrollWidth, menu.clientWidth]")
+    assert widths[0] <= widths[1] and PAGE.driver.execute_script("return document.documentElement.scrollWidth") <= 1280, widths
+
+
+@case
+def a_chart_is_one_stop_of_the_tab_key_and_the_arrow_keys_reach_its_bars() -> None:
+    PAGE.show(PAGES["records"])
+    bars = PAGE.driver.find_elements(By.CSS_SELECTOR, ".plot a")
+    assert len(bars) > 2
+    PAGE.driver.execute_script("document.querySelector('.timeline .choice a:last-child').focus()")
+    for key, expected in [(Keys.TAB, bars[0]), (Keys.END, bars[-1]), (Keys.HOME, bars[0]), (Keys.ARROW_RIGHT, bars[1])]:
+        ActionChains(PAGE.driver).send_keys(key).perform()
+        assert PAGE.driver.switch_to.active_element == expected, key
+    ActionChains(PAGE.driver).send_keys(Keys.TAB).perform()
+    assert PAGE.driver.switch_to.active_element not in bars
 
 
 @case

@@ -1,7 +1,7 @@
 //! Formats numbers, times and record data for people.
 
-use crate::types::text::visible;
 pub(in crate::console) use crate::types::text::{bytes, count, counted, duration, list, name};
+use crate::types::text::{is_hidden, visible};
 use crate::types::{IsoTime, TimestampMs};
 use serde::de::IgnoredAny;
 use std::fmt::Write;
@@ -48,7 +48,7 @@ impl FormattedBytes {
     pub(in crate::console) fn new(bytes: &[u8]) -> FormattedBytes {
         match std::str::from_utf8(bytes) {
             Ok(json) if json.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(json).is_ok() => {
-                FormattedBytes::Json(visible(&indented(json)))
+                FormattedBytes::Json(visible(&unescaped(&indented(json))))
             }
             Ok(text) => FormattedBytes::Text(visible(text)),
             Err(_) => FormattedBytes::binary(bytes),
@@ -71,9 +71,10 @@ impl FormattedBytes {
 /// The beginning of the data on a single line.
 pub(in crate::console) fn line(bytes: &[u8], letters_max: usize) -> String {
     let cut = &bytes[..bytes.len().min(4 * letters_max)];
+    let readable = |text: &str| if text.starts_with(['{', '[']) { visible(&unescaped(text)) } else { visible(text) };
     let text = match std::str::from_utf8(cut) {
-        Ok(text) => visible(text),
-        Err(error) if error.error_len().is_none() => visible(&String::from_utf8_lossy(&cut[..error.valid_up_to()])),
+        Ok(text) => readable(text),
+        Err(error) if error.error_len().is_none() => readable(&String::from_utf8_lossy(&cut[..error.valid_up_to()])),
         Err(_) => cut.iter().take(letters_max / 3).map(|byte| format!("{byte:02x} ")).collect(),
     };
     let mut letters = text.chars().map(|letter| if letter.is_whitespace() { ' ' } else { letter });
@@ -82,6 +83,35 @@ pub(in crate::console) fn line(bytes: &[u8], letters_max: usize) -> String {
         line.push('…');
     }
     line
+}
+
+/// Replaces the escapes of visible letters beyond ASCII in JSON, which Python writes by default: `\u00ed` becomes `í`.
+fn unescaped(json: &str) -> String {
+    let mut written = String::with_capacity(json.len());
+    let mut rest = json;
+    while let Some(at) = rest.find('\\') {
+        written.push_str(&rest[..at]);
+        rest = &rest[at..];
+        if let Some(letter) = escaped_letter(rest) {
+            written.push(letter);
+            rest = &rest[r"\u0000".len() * letter.len_utf16()..];
+        } else {
+            let length = if rest.starts_with(r"\\") { 2 } else { 1 };
+            written.push_str(&rest[..length]);
+            rest = &rest[length..];
+        }
+    }
+    written + rest
+}
+
+/// The letter whose escape, or pair of escapes, begins this text.
+fn escaped_letter(text: &str) -> Option<char> {
+    let unit = |at: usize| {
+        let digits = text.get(at..at + 6)?.strip_prefix(r"\u").filter(|digits| !digits.starts_with('+'))?;
+        u16::from_str_radix(digits, 16).ok()
+    };
+    let letter = char::decode_utf16([Some(unit(0)?), unit(6)].into_iter().flatten()).next()?.ok()?;
+    Some(letter).filter(|letter| !letter.is_ascii() && !letter.is_whitespace() && !is_hidden(*letter))
 }
 
 /// Indents JSON. Keeps the order of names and the notation of numbers, which a parser would not.
@@ -175,5 +205,14 @@ mod tests {
         assert!(matches!(FormattedBytes::new(&[0xff, b'a']), FormattedBytes::Binary(text) if text.ends_with(".a")));
         assert_eq!(line(b"a\nb", 9), "a b");
         assert_eq!(line("äöü".as_bytes(), 2), "äö…");
+    }
+
+    #[test]
+    fn json_shows_escaped_letters_but_keeps_all_other_escapes() {
+        let json = br#"["Mar\u00eda \ud83d\ude00","\\u00ed \u0022 \u202e \ud83d \n"]"#;
+        let (first, second) = (r#""María 😀""#, r#""\\u00ed \u0022 \u202e \ud83d \n""#);
+        assert_eq!(FormattedBytes::new(json).text(), format!("[\n  {first},\n  {second}\n]"));
+        assert_eq!(line(json, 99), format!("[{first},{second}]"));
+        assert_eq!(line(br"Mar\u00eda", 99), r"Mar\u00eda");
     }
 }
