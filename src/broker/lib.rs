@@ -69,6 +69,7 @@ use crate::http::Admin;
 use crate::kraft::controller::{ConfigRules, Controller, Defaults, NewTopic};
 use crate::kraft::quorum::Quorum;
 use crate::partition::{Maintenance, PartitionManager};
+use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
 use crate::security::ListenerSecurity;
 use crate::server::Server;
@@ -245,8 +246,16 @@ impl Broker {
     pub async fn reload(&self, read: BrokerConfig) -> Result<Vec<&'static str>, config::Error> {
         let (config, waiting) = self.partitions.config().reloaded(&read)?;
         certificates::reload(&self.listener_security).await;
+        if let hidden @ [_, ..] = &config.hidden_settings()[..] {
+            let settings = hidden.join(", ");
+            warn!(
+                settings,
+                "values that were set at run time hide these settings; remove them with `klamm config set broker`"
+            );
+        }
         let partitions = self.partitions.clone();
         on_blocking_pool(move || partitions.reconfigure(config)).await;
+        self.compare_start_topics(&read.start_topics);
         Ok(waiting)
     }
 

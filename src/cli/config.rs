@@ -5,8 +5,9 @@
 //! * `import` writes nothing if the source has errors, and never overwrites a file.
 
 use super::{USAGE, printable, settings};
+use crate::client::security::Tls;
 use clap::{Args, Subcommand};
-use klamm_config::{BrokerConfig, Warning, import_file};
+use klamm_config::{ADMIN, BrokerConfig, Warning, import_file};
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
@@ -21,7 +22,7 @@ pub(super) struct Arguments {
 
 #[derive(Subcommand, Clone, Debug)]
 enum Command {
-    /// Check a configuration file.
+    /// Check a configuration file, and open the files that it names.
     #[command(
         after_help = "Exits with 0 if the file is valid, and with 2 if not. Most errors and warnings name a line."
     )]
@@ -66,9 +67,25 @@ fn check(file: &Path) -> ExitCode {
             }
             config.notes.iter().for_each(|note| eprintln!("note: {}", printable(note)));
             warn(&config.warnings);
+            check_files(&config);
             // Scripts may look for the second form.
             let verdict = if io::stdout().is_terminal() { "is valid" } else { "is taken" };
             print(&format!("{} {verdict}\n", file.display()))
+        }
+    }
+}
+
+/// These are only warnings, because the check may run on another machine, or as another user.
+fn check_files(config: &BrokerConfig) {
+    let unreadable = config.unreadable_files();
+    warn(&unreadable);
+    if !unreadable.is_empty() {
+        return;
+    }
+    let listeners = config.listeners.iter().map(|listener| (listener.name.as_str(), &listener.tls));
+    for (name, tls) in listeners.chain([(ADMIN, &config.admin.tls)]) {
+        if let Some(Err(error)) = tls.clone().map(Tls::load) {
+            eprintln!("warning: {}", printable(format_args!("listener {name}: {error}")));
         }
     }
 }

@@ -199,8 +199,10 @@ async fn serve(config: BrokerConfig, arguments: &Arguments, started: Instant) ->
     let listeners: Vec<String> =
         broker.bound().iter().map(|bound| format!("{}://{}", bound.name, bound.address)).collect();
     let console = broker.admin_address().map_or(String::new(), |address| format!(", console {scheme}://{address}"));
+    let misnamed = broker.config().listeners.iter().filter(|listener| listener.has_misleading_name());
+    let protocols: String = misnamed.map(|one| format!(", {} is {}", one.name, one.protocol.name())).collect();
     let ready = format!(
-        "klamm {} ready in {} ms: node {node_id}, cluster {}, listeners {}{console}, data in {}",
+        "klamm {} ready in {} ms: node {node_id}, cluster {}, listeners {}{protocols}{console}, data in {}",
         env!("CARGO_PKG_VERSION"),
         started.elapsed().as_millis(),
         broker.cluster_id(),

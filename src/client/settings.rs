@@ -3,7 +3,8 @@
 use super::tokens::{self, Tokens};
 use super::{Error, library_settings, registry_settings};
 use crate::config::{
-    OutgoingConfig, Password, Providers, RegistryConfig, Store, parse_login_module, read_properties, unknown_name,
+    OutgoingConfig, Password, Providers, RegistryConfig, Store, parse_login_module, read_properties, to_number,
+    unknown_name,
 };
 use crate::record::Compression;
 use std::fmt;
@@ -200,7 +201,10 @@ impl Settings {
             let hint = if value.starts_with(['"', '\'']) { ", without quotes" } else { "" };
             Error::Usage(format!("{name}={shown}: expected {expected}{hint}"))
         };
-        let milliseconds = || value.parse().map(Duration::from_millis).map_err(|_| wrong("milliseconds"));
+        let milliseconds = || {
+            let number = to_number(&name, value);
+            number.as_deref().unwrap_or(value).parse().map(Duration::from_millis).map_err(|_| wrong("milliseconds"))
+        };
         match name.as_str() {
             "bootstrap.servers" | "metadata.broker.list" => self.brokers = addresses(value)?,
             "client.id" => self.client_id = value.to_owned(),

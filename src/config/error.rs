@@ -27,6 +27,11 @@ pub enum Place {
         /// The flag with its value, which is hidden if it is a secret.
         String,
     ),
+    /// In one of Klamm's own keys, from any source.
+    Key(
+        /// Its section and name.
+        String,
+    ),
     /// By AlterConfigs or IncrementalAlterConfigs.
     RunTime,
 }
@@ -36,7 +41,7 @@ impl fmt::Display for Place {
         match self {
             Place::File { file, line, column, key } if key.is_empty() => write!(f, "{file}:{line}:{column}"),
             Place::File { file, line, column, key } => write!(f, "{file}:{line}:{column}: {key}"),
-            Place::Variable(text) | Place::Flag(text) => f.write_str(text),
+            Place::Variable(text) | Place::Flag(text) | Place::Key(text) => f.write_str(text),
             Place::RunTime => f.write_str("at run time"),
         }
     }

@@ -57,6 +57,7 @@ impl BrokerConfig {
             start_topics: self.start_topics.clone(),
             mirrors: self.mirrors.clone(),
             tier: self.tier.clone(),
+            texts: self.native_texts.clone(),
         }
     }
 
@@ -158,6 +159,7 @@ impl BrokerConfig {
             start_topics: native.start_topics,
             mirrors: native.mirrors,
             tier: native.tier,
+            native_texts: native.texts,
             warnings: Vec::new(),
             notes: Vec::new(),
             cluster,

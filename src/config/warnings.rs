@@ -15,7 +15,6 @@ use super::model::listeners::security::ignores_client_auth;
 use super::tables::broker_table::setting;
 use super::tables::names::LISTENER_PREFIX;
 use super::tables::setting::{Disposition, Setting};
-use std::time::Duration;
 
 /// The size of offset and length before a batch. Kafka's default of `message.max.bytes` is 1 MiB plus these bytes, so it exceeds a
 /// segment of 1 MiB.
@@ -31,7 +30,7 @@ pub(super) fn about(config: &BrokerConfig) -> (Vec<Warning>, Vec<Warning>) {
     let mut warnings = Warnings { config, warnings: ignored(true), notes: ignored(false) };
     warnings.warnings.extend(config.settings.quoted());
     warnings.about_replicas();
-    warnings.about_ages_and_sizes();
+    warnings.about_sizes();
     warnings.about_batches();
     warnings.about_clients();
     warnings.about_controllers();
@@ -82,17 +81,8 @@ impl Warnings<'_> {
         }
     }
 
-    fn about_ages_and_sizes(&mut self) {
+    fn about_sizes(&mut self) {
         let log = &self.config.log;
-        if let Some(retention) = log.retention.filter(|retention| *retention < log.segment_age_max) {
-            let message = format!(
-                "records can stay up to {} longer than the retention of {}, because only whole segments are deleted: \
-                 lower log.roll.ms, too",
-                time(log.segment_age_max),
-                time(retention)
-            );
-            self.add(&["log.retention.ms", "log.roll.ms"], message);
-        }
         if log.retention_bytes.is_some_and(|bytes| bytes < u64::from(log.segment_bytes)) {
             let message = format!(
                 "partitions can be larger, because the newest segment, of up to {} bytes, is never deleted for its size: \
@@ -280,6 +270,20 @@ impl Warnings<'_> {
                 self.warnings.extend(place.map(|place| Warning { place, message }));
             }
         }
+        for listener in listeners.iter().filter(|listener| listener.has_misleading_name()) {
+            let lacking = if listener.protocol.has_tls() {
+                "no login"
+            } else if listener.protocol.has_sasl() {
+                "no encryption"
+            } else {
+                "no encryption and no login"
+            };
+            let message = format!(
+                "despite its name, listener {} has {lacking}: set protocol in [[listener]], or listener.security.protocol.map",
+                listener.name
+            );
+            self.add(&["listeners"], message);
+        }
         let open = |listener: &&Listener| !listener.bind.is_loopback();
         for listener in listeners.iter().filter(open) {
             let sasl = listener.sasl.as_ref().filter(|_| listener.tls.is_none());
@@ -296,8 +300,4 @@ fn advertised_loopback(listeners: &[Listener]) -> Option<String> {
     let mut open = listeners.iter().filter(|listener| !listener.bind.is_loopback()).peekable();
     let first = open.peek()?.advertised.as_ref()?.host.clone();
     open.all(|listener| listener.advertised.as_ref().is_some_and(|address| address.is_loopback())).then_some(first)
-}
-
-fn time(duration: Duration) -> String {
-    humantime::format_duration(duration).to_string()
 }

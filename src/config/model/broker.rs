@@ -20,6 +20,7 @@ use super::tier::TierConfig;
 use crate::dynamic::stored::DynamicSettings;
 use crate::error::Warning;
 use crate::sources::settings::Settings;
+use crate::tables::native_table::NativeTexts;
 use crate::types::{BrokerId, ClusterId, METADATA_FOLDER};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -94,6 +95,7 @@ pub struct BrokerConfig {
     pub(crate) dynamic: DynamicSettings,
     /// Both merged: the values that apply.
     pub(crate) effective: Settings,
+    pub(crate) native_texts: NativeTexts,
 }
 
 impl BrokerConfig {

@@ -3,7 +3,8 @@
 use crate::error::{Error, Place};
 use crate::model::listeners::sasl_config::SaslMechanism;
 use crate::tables::setting::{InvalidConfig, Setting};
-use crate::tables::value::Value;
+use crate::tables::units::to_number;
+use crate::tables::value::{Kind, Value};
 use std::fmt;
 
 /// A value for one setting of the broker.
@@ -45,7 +46,21 @@ impl Assignment {
             let hint = if self.is_quoted() { ": leave the quotes out" } else { "" };
             Error::At { place: self.place.clone(), message: format!("{error}{hint}") }
         };
-        self.setting.parse(&self.text).map_err(refused)
+        self.setting.parse(self.number().as_deref().unwrap_or(&self.text)).map_err(refused)
+    }
+
+    /// The same with a plain number instead of a time or size with a unit, such as `7d`.
+    pub(super) fn without_unit(self) -> Assignment {
+        match self.number() {
+            Some(text) => Assignment { text, ..self },
+            None => self,
+        }
+    }
+
+    /// `None` unless the text has a unit. Requests take only what Kafka takes.
+    fn number(&self) -> Option<String> {
+        let is_number = matches!(self.setting.kind, Kind::Short | Kind::Int | Kind::Long | Kind::Double);
+        to_number(self.setting.name, &self.text).filter(|_| is_number && self.place != Place::RunTime)
     }
 
     /// Whether the text has quotes around it. In properties files and environment variables they are part of the value.

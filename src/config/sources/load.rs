@@ -7,7 +7,7 @@ use super::file::{self, File};
 use super::flags::Flags;
 use super::references::Providers;
 use super::settings::Settings;
-use super::{initial_controllers, properties, properties_file, text};
+use super::{initial_controllers, paths, properties, properties_file, text};
 use crate::error::Error;
 use crate::model::broker::BrokerConfig;
 use crate::model::listeners::listener::HostPort;
@@ -65,6 +65,7 @@ impl BrokerConfig {
         providers.configure(&mut variables);
         for layer in [&mut file.layer, &mut variables] {
             warnings.extend(providers.resolve_layer(layer)?);
+            paths::expand_layer(layer, &mut warnings);
         }
         let (login_file, unread) = environment.login_file();
         let settings = Settings::default().with_login_file(login_file);
@@ -72,6 +73,7 @@ impl BrokerConfig {
         let mut layer = flags.layer(&settings)?;
         providers.configure(&mut layer);
         warnings.extend(providers.resolve_layer(&mut layer)?);
+        paths::expand_layer(&mut layer, &mut warnings);
         let settings = initial_controllers::apply(settings.merged_with(layer)?, &environment.initial_controllers)?;
         let settings =
             initial_controllers::apply_format_arguments(settings, &environment.format_arguments, &mut warnings)?;
@@ -79,6 +81,7 @@ impl BrokerConfig {
         warnings.extend(environment.set_native(&mut native)?);
         environment.add_topics(&mut native.start_topics)?;
         flags.set_native(&mut native)?;
+        paths::expand_native(&mut native, &mut warnings);
         // Missing users may be the reason: they are in the login configuration file.
         let with_cause = |error: Error| match &unread {
             Some(warning) => Error::Together(format!("{error}. Also: {warning}")),

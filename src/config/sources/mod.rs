@@ -10,6 +10,7 @@ pub(super) mod jaas;
 mod load;
 pub(super) mod login_file;
 mod mirror_keys;
+mod paths;
 pub(super) mod properties;
 mod properties_file;
 pub(super) mod references;

@@ -56,7 +56,7 @@ impl Settings {
 
     fn from_layer(layer: Layer) -> Result<Settings, Error> {
         let mut settings = Settings::default();
-        for assignment in layer.verbatim {
+        for assignment in layer.verbatim.into_iter().map(Assignment::without_unit) {
             assignment.value()?;
             if assignment.scope.is_empty() {
                 settings.common.insert(assignment.setting.name, assignment);
@@ -133,7 +133,7 @@ impl Settings {
         })
     }
 
-    fn all(&self) -> impl Iterator<Item = &Assignment> {
+    pub(super) fn all(&self) -> impl Iterator<Item = &Assignment> {
         self.common.values().chain(self.for_listeners.values())
     }
 

@@ -15,7 +15,9 @@ use crate::model::mask::Mask;
 use crate::model::mirror::MirrorConfig;
 use crate::model::start_topics::StartTopic;
 use crate::model::tier::TierConfig;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::LazyLock;
 use std::time::Duration;
 use toml::de::{DeInteger, DeValue};
 
@@ -37,6 +39,27 @@ pub(crate) struct Native {
     pub(crate) start_topics: Vec<StartTopic>,
     pub(crate) mirrors: Vec<MirrorConfig>,
     pub(crate) tier: TierConfig,
+    pub(crate) texts: NativeTexts,
+}
+
+/// The texts that were set, by `section.key`, so that a reload can name the keys that have changed. Some are secrets.
+#[derive(Clone, Debug, Default, Eq)]
+pub(crate) struct NativeTexts(BTreeMap<String, Password>);
+
+/// Two spellings of a configuration are the same configuration.
+impl PartialEq for NativeTexts {
+    fn eq(&self, _: &NativeTexts) -> bool {
+        true
+    }
+}
+
+impl NativeTexts {
+    /// The keys whose texts differ.
+    pub(crate) fn changed(&self, other: &NativeTexts) -> Vec<&'static str> {
+        static NAMES: LazyLock<Vec<String>> =
+            LazyLock::new(|| KEYS.iter().map(|key| format!("{}.{}", key.section, key.key)).collect());
+        NAMES.iter().filter(|name| self.0.get(*name) != other.0.get(*name)).map(String::as_str).collect()
+    }
 }
 
 impl Default for Native {
@@ -57,6 +80,7 @@ impl Default for Native {
             start_topics: Vec::new(),
             mirrors: Vec::new(),
             tier: TierConfig::default(),
+            texts: NativeTexts::default(),
         }
     }
 }
@@ -84,6 +108,7 @@ impl Native {
     /// # Errors
     /// What to write instead.
     pub(crate) fn set(&mut self, section: &str, key: &str, text: &str) -> Result<(), String> {
+        self.texts.0.insert(format!("{section}.{key}"), Password(text.into()));
         match (section, key) {
             ("admin", "listen") => {
                 self.admin.listen = if text.is_empty() { None } else { Some(HostPort::parse(text)?) };

@@ -142,7 +142,7 @@ fn settings_that_do_not_fit_a_standalone_broker_cause_warnings() {
     for (overrides, part) in [
         (&["default.replication.factor=3"][..], "this is the only broker"),
         (&["min.insync.replicas=2"], "acknowledges records without further replicas"),
-        (&["log.retention.hours=24"], "up to 7days longer than the retention of 1day"),
+        (&["listeners=SSL://127.0.0.1:1", "listener.security.protocol.map=SSL:PLAINTEXT"], "despite its name"),
         (&["log.retention.bytes=1000000"], "lower log.segment.bytes, too"),
         (&["message.max.bytes=200000000"], "does not fit into the largest request"),
         (&["log.segment.bytes=1048576", "message.max.bytes=2000000"], "does not fit into a segment"),
@@ -158,8 +158,8 @@ fn settings_that_do_not_fit_a_standalone_broker_cause_warnings() {
         assert!(messages.len() == 1 && messages[0].contains(part), "{overrides:?}: {messages:#?}");
     }
     let one_of_two =
-        ["listeners=PLAINTEXT://:1,SSL://:2", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:PLAINTEXT"];
-    let names = "advertised.listeners=PLAINTEXT://localhost:1,SSL://kafka:2";
+        ["listeners=PLAINTEXT://:1,OTHER://:2", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,OTHER:PLAINTEXT"];
+    let names = "advertised.listeners=PLAINTEXT://localhost:1,OTHER://kafka:2";
     assert_eq!(
         messages(&[one_of_two[0], one_of_two[1], names]),
         [] as [&str; 0],
@@ -169,7 +169,7 @@ fn settings_that_do_not_fit_a_standalone_broker_cause_warnings() {
         messages(&["log.dirs=\"/x\""])[0].ends_with("the quotes are part of the value, as in Kafka: leave them out")
     );
     assert!(from_overrides(&["num.partitions=\"3\""]).unwrap_err().ends_with("INT: leave the quotes out"));
-    assert_eq!(messages(&["log.retention.hours=24", "log.roll.hours=24"]), [] as [&str; 0]);
+    assert_eq!(messages(&["log.retention.hours=24"]), [] as [&str; 0]);
     assert_eq!(messages(&["log.segment.bytes=1048576"]), [] as [&str; 0], "Kafka's default fits but for twelve bytes");
     assert_eq!(messages(&["offsets.topic.replication.factor=1"]), [] as [&str; 0], "a single broker does this anyway");
     assert_eq!(from_overrides(&["offsets.topic.replication.factor=2"]).unwrap().notes.len(), 1);

@@ -1,5 +1,6 @@
 //! Everyday tasks on the command line, and the schemas behind `produce` and `consume`.
 
+mod configuration;
 mod debug;
 mod everyday;
 mod files;

@@ -165,7 +165,7 @@ const BROKER_START: &str = "
 
 Use Kafka's names in `[kafka]`, in environment variables and with `--override NAME=VALUE`. Types and defaults are those of Kafka 4.3, unless
 a setting's description or [Differences from Kafka](#differences-from-kafka) says otherwise. A few of the settings do not exist in Kafka
-4.3.
+4.3. Times and sizes can have units, such as `7d`.
 
 Settings marked *all brokers* can change at run time, with `klamm config set`, AlterConfigs or IncrementalAlterConfigs. So can the
 [key and trust stores of a single listener](../operations/security.md#renew-a-certificate). Such changes survive restarts and take

@@ -90,12 +90,17 @@ pub enum Protocol {
 
 impl Protocol {
     fn from_name(name: &str) -> Option<Protocol> {
-        match name {
-            "PLAINTEXT" => Some(Protocol::Plaintext),
-            "SSL" => Some(Protocol::Ssl),
-            "SASL_PLAINTEXT" => Some(Protocol::SaslPlaintext),
-            "SASL_SSL" => Some(Protocol::SaslSsl),
-            _ => None,
+        let all = [Protocol::Plaintext, Protocol::Ssl, Protocol::SaslPlaintext, Protocol::SaslSsl];
+        all.into_iter().find(|protocol| protocol.name() == name)
+    }
+
+    /// Kafka's name.
+    pub fn name(self) -> &'static str {
+        match self {
+            Protocol::Plaintext => "PLAINTEXT",
+            Protocol::Ssl => "SSL",
+            Protocol::SaslPlaintext => "SASL_PLAINTEXT",
+            Protocol::SaslSsl => "SASL_SSL",
         }
     }
 
@@ -130,6 +135,16 @@ pub struct Listener {
 }
 
 impl Listener {
+    /// Whether its name, such as `SASL-SSL`, promises TLS or SASL that its protocol lacks.
+    pub fn has_misleading_name(&self) -> bool {
+        let has = |words: &[&str]| {
+            self.name.split(|letter: char| !letter.is_ascii_alphabetic()).any(|word| words.contains(&word))
+        };
+        let lacks_tls = has(&["SSL", "TLS", "MTLS", "SASLSSL"]) && !self.protocol.has_tls();
+        let lacks_sasl = has(&["SASL", "SASLSSL", "SCRAM"]) && !self.protocol.has_sasl();
+        (lacks_tls || lacks_sasl) && !has(&["NO", "NON"])
+    }
+
     /// The address for clients, once the port is bound. As in Kafka, a listener on all addresses without an advertised address uses
     /// the machine's host name.
     pub fn advertised_address(&self, bound_port: u16, machine: &str) -> HostPort {

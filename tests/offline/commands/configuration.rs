@@ -1,0 +1,108 @@
+//! A configuration that does not do what it says causes a warning.
+
+use crate::support::broker::{Broker, program};
+use crate::support::programs::advice::command_in;
+use crate::support::programs::shell::Shell;
+use crate::support::wait_until;
+use rustix::process::Signal;
+use std::fs;
+
+/// Replaces the broker's file, and returns the log of the reload.
+fn reload(broker: &Broker, text: &str) -> String {
+    let before = broker.log().len();
+    fs::write(broker.directory().join("klamm.toml"), text).unwrap();
+    broker.signal(Signal::HUP);
+    wait_until("the broker has reloaded", || broker.log()[before..].contains("configuration reloaded"));
+    broker.log()[before..].to_owned()
+}
+
+#[test]
+fn the_check_opens_the_files_that_the_configuration_names() {
+    let shell = Shell::new("");
+    let text = "[[listener]]\nname = 'SSL'\nbind = '127.0.0.1:0'\n[security]\nfirst_users = 'users'\n\
+                [kafka]\nssl.keystore.location = 'node.pem'";
+    shell.write("klamm.toml", text);
+    let check = || shell.output("klamm config check klamm.toml 2>&1");
+    let warnings = check();
+    assert!(warnings.contains("klamm.toml:7:25: ssl.keystore.location: could not read node.pem"), "{warnings}");
+    assert!(warnings.contains("security.first_users: could not read users"), "{warnings}");
+    shell.write("users", "");
+    shell.write("node.pem", "no certificate");
+    let warnings = check();
+    assert!(warnings.starts_with("warning: listener SSL: ") && !warnings.contains("users"), "{warnings}");
+}
+
+#[test]
+fn a_topic_that_differs_from_the_file_causes_a_warning_whose_command_ends_it() {
+    let mut first = Broker::start_by_file(tempfile::tempdir().unwrap(), "[topic.audit]\nretention.ms = '7d'");
+    first.stop();
+    let edited = "[topic.audit]\npartitions = 3\nreplication = 1\nretention.ms = '365d'\ncleanup.policy = 'delete'";
+    let broker = Broker::start_by_file(first.into_directory(), edited);
+    let log = broker.log();
+    let warnings = Vec::from_iter(log.lines().filter(|line| line.contains("WARN") && line.contains("audit")));
+    assert_eq!(warnings.len(), 2, "{log}");
+    assert!(warnings[1].contains("retention.ms is 604800000, but the configuration has 31536000000"), "{log}");
+    assert!(reload(&broker, edited).contains("topic differs"));
+    let shell = Shell::new(broker.address());
+    warnings.iter().for_each(|warning| drop(shell.output(command_in(warning).unwrap())));
+    assert!(!reload(&broker, edited).contains("WARN"));
+}
+
+#[test]
+fn a_reload_names_the_keys_that_need_a_restart_and_those_that_are_hidden() {
+    let broker = Broker::start_by_file(tempfile::tempdir().unwrap(), "");
+    let shell = Shell::new(broker.address());
+    shell.output("klamm config set broker '' log.retention.ms=1d log.segment.bytes=1GiB");
+    let log = reload(&broker, "[storage]\nsync = 'background'\n[topics]\nretention = '2d'\nsegment = '1GiB'");
+    let has = |message: &str, settings: &str| {
+        log.lines().any(|line| line.contains(message) && line.ends_with(&format!("settings=\"{settings}\"")))
+    };
+    assert!(has("need a restart", "storage.sync") && has("at run time hide", "log.retention.ms"), "{log}");
+}
+
+#[test]
+fn a_listener_whose_name_promises_security_causes_a_warning_and_an_honest_ready_line() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut command = program();
+    command.args([
+        "serve",
+        "--admin-listen",
+        "",
+        "--listen",
+        "SASL-SSL://127.0.0.1:0",
+        "--listen",
+        "INSIDE://127.0.0.1:0",
+    ]);
+    command.arg("--data-dir").arg(directory.path().join("data"));
+    let (broker, ready) = Broker::start_by(directory, command);
+    assert!(ready.contains(", SASL-SSL is PLAINTEXT, data in") && !ready.contains("INSIDE is"), "{ready}");
+    assert!(broker.log().contains("listener SASL-SSL has no encryption and no login"), "{}", broker.log());
+}
+
+#[test]
+fn a_tilde_is_the_home_directory_unless_the_literal_path_exists() {
+    let shell = Shell::new("");
+    shell.write("klamm.toml", "[node]\ndata_dir = '~/data'\n[security]\nfirst_users = '~/users'");
+    let run = |command: &str| shell.output(&format!("HOME=/nowhere klamm {command} klamm.toml 2>&1"));
+    assert_eq!(run("serve --print-directories --config"), "data /nowhere/data\n");
+    assert!(run("config check").contains("could not read /nowhere/users"));
+    shell.output("mkdir -p './~/data'");
+    assert_eq!(run("serve --print-directories --config"), "data ~/data\n");
+    assert!(run("config check").contains("/~/data exists, so it stays in use"));
+}
+
+#[test]
+fn durations_have_units_in_every_source_and_a_short_retention_causes_no_warning() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("server.properties");
+    fs::write(&file, "log.retention.ms=1h\noffsets.retention.minutes=2d").unwrap();
+    let mut command = crate::support::broker::command(&directory.path().join("data"), &[]);
+    command.arg("--config").arg(file).env("KAFKA_LOG_CLEANER_BACKOFF_MS", "3s");
+    let (broker, _) = Broker::start_by(directory, command);
+    let shell = Shell::new(broker.address());
+    let shown = shell.output("klamm config show broker 1 -o json");
+    assert!(["\"3600000\"", "\"2880\"", "\"3000\""].iter().all(|value| shown.contains(value)), "{shown}");
+    assert!(!broker.log().contains("log.roll.ms"), "{}", broker.log());
+    shell.write("klamm.toml", "[kafka]\nlog.retention.ms = '7d'\n[topics]\nretention = '168h'");
+    assert_eq!(shell.output("klamm config check klamm.toml 2>&1"), "klamm.toml is taken\n");
+}
