@@ -134,7 +134,7 @@ enum Command {
     Schema(schema::Arguments),
     /// Send the dead letters of a share group back for another attempt.
     Redrive(redrive::Arguments),
-    /// Subscribe to the metrics of clients.
+    /// List clients, and subscribe to their metrics.
     #[command(alias = "clients")]
     Client(ClusterCommand<metrics::Command>),
     /// List and set client quotas.

@@ -275,13 +275,22 @@ impl Admin {
     }
 }
 
-/// Samples the history until the broker stops.
+/// Samples the history and observes the progress of groups until the broker stops.
 async fn sample_history(running: Arc<RunningBroker>, stop: CancellationToken) {
     while timeout(history::INTERVAL, stop.cancelled()).await.is_err() {
         let mut groups = blocking(running.clone(), |running| snapshot::monitored_groups(running)).await;
         // Without a replica on this broker, the lag in a partition stays unknown if its leader does not respond.
         let _ = stop.run_until_cancelled(running.admin_client().add_ends(&mut groups)).await;
-        blocking(running.clone(), move |running| running.history.lock().sample(&running.context, &groups)).await;
+        let groups = blocking(running.clone(), move |running| {
+            running.history.lock().sample(&running.context, &groups);
+            groups
+        })
+        .await;
+        if let Some(services) = &running.context.services.broker {
+            let admin = running.admin_client();
+            let observed = services.progress.observe(&admin, &groups, services.clock.steady());
+            let _ = stop.run_until_cancelled(timeout(BROKER_TIMEOUT, observed)).await;
+        }
     }
 }
 

@@ -2,8 +2,10 @@
 
 use crate::api::Client;
 use crate::net::Disconnector;
+use klamm_services::applications::query::Origin;
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -67,4 +69,22 @@ impl Drop for ClientEntry {
     fn drop(&mut self) {
         self.clients.0.lock().1.remove(&self.number);
     }
+}
+
+/// The origins of these clients with their numbers of connections, the largest first.
+pub fn origins(clients: &[Arc<Client>]) -> Vec<(Origin, usize)> {
+    let mut connections = BTreeMap::<Origin, usize>::new();
+    for client in clients {
+        let origin = Origin {
+            address: client.host().to_string(),
+            client_id: client.first_client_id.get().map(ToString::to_string),
+            user: client.user().map(str::to_owned),
+            software: client.software_name(),
+            listener: client.listener.clone(),
+        };
+        *connections.entry(origin).or_default() += 1;
+    }
+    let mut origins = Vec::from_iter(connections);
+    origins.sort_by_key(|(_, connections)| Reverse(*connections));
+    origins
 }

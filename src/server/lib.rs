@@ -27,6 +27,8 @@ mod clients;
 mod connection;
 mod context;
 mod login_warnings;
+mod recent_producers;
+mod refusals;
 mod requests;
 mod silent_brokers;
 
@@ -50,12 +52,14 @@ use crate::runtime::{DiskCondition, in_process, take_current};
 use crate::security::{Authorizer, ListenerSecurity};
 use admission::{Accepted, Acceptor, Admission, Limits};
 use clients::Clients;
+pub use clients::origins;
 use connection::Connection;
 use connection::authentication::authenticate;
 use connection::session::Session;
 use futures_util::FutureExt;
 use futures_util::future::OptionFuture;
 pub use login_warnings::LoginWarnings;
+pub use recent_producers::RecentProducer;
 use requests::Requests;
 use std::io;
 use std::net::Ipv4Addr;
@@ -94,7 +98,7 @@ impl Server {
             budget: Budget::new(memory),
             node_budget: Budget::new(memory),
             requests: Arc::default(),
-            clients: Clients::default(),
+            clients: handlers.clients.clone(),
             login_warnings: Arc::default(),
             tasks: TaskTracker::new(),
             handlers,
@@ -130,6 +134,7 @@ impl Server {
         loop {
             let accepted = acceptor.accept().await;
             let client = Client::new(&security.name, accepted.peer, self.handlers.authorizer.clone());
+            let client = Client { refusals: Some(self.handlers.refusals.clone()), ..client };
             if security.is_open() && accepted.excess.is_none() {
                 self.spawn(Stream::plain(accepted.socket), client, None, accepted.admission);
             } else {

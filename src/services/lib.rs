@@ -5,6 +5,7 @@
 //! | [`replication`] | followers, and changes of ISRs |
 //! | [`share_partition`] | queues: how a partition's leader delivers records to share groups |
 //! | [`health`] | a broker's findings, for the console and `klamm cluster health` |
+//! | [`applications`] | the progress of groups, for their diagnosis |
 //! | [`recovery`] | the state of a broker's data, and its part in the commands that repair them |
 //! | [`mirror`] | copies of other clusters' topics and offsets |
 //! | [`tier`] | uploads to a bucket, offloading, backup and restore |
@@ -60,6 +61,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod applications;
 pub mod health;
 pub mod mirror;
 pub mod recovery;

@@ -11,11 +11,12 @@
 //!
 //! `balance` plans the moves that balance a cluster, and does no I/O: `cli` and `http` give it an `Overview` of the cluster.
 //!
-//! `health` turns what the brokers report into the one list of findings that both show.
+//! `health` turns what the brokers report into the one list of findings that both show, and `diagnosis` explains one group.
 
 #![forbid(unsafe_code)]
 
 pub mod balance;
+pub mod diagnosis;
 pub mod filter;
 pub mod health;
 pub mod latest;

@@ -8,6 +8,7 @@ mod scenarios;
 mod support;
 
 mod alerts;
+mod applications;
 mod clients;
 mod cluster;
 mod commands;

@@ -1,4 +1,4 @@
-//! `klamm client`: subscriptions to the metrics of clients (KIP-714).
+//! `klamm client`: its subcommands, and subscriptions to the metrics of clients (KIP-714).
 
 use crate::client::Cluster;
 use crate::client_metrics::{check_patterns, metric_names};
@@ -16,6 +16,9 @@ const DEFAULT_NAME: &str = "klamm";
 /// The subcommands of `klamm client`.
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum Command {
+    /// List the connected clients by address, client ID, user and software; only Klamm's brokers report them.
+    #[command(visible_alias = "ls")]
+    List,
     /// Ask clients to send their latency, errors, retries and time between polls.
     #[command(
         after_help = "The console shows the figures under Clients, and /metrics has them too. Clients that started
@@ -48,6 +51,7 @@ Examples:
 pub(crate) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         match &arguments.command {
+            Command::List => return super::list::list(cluster, arguments.output).await,
             Command::Subscribe { name, interval, patterns } => subscribe(cluster, name, *interval, patterns).await?,
             Command::Unsubscribe { name } => unsubscribe(cluster, name).await?,
         }

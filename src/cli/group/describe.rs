@@ -4,8 +4,9 @@ use crate::Failure;
 use crate::client::Cluster;
 use crate::client::admin::{Group, GroupLag, ShareStatuses};
 use crate::input::position;
-use crate::output::group_lag::{add_times_if_allowed, report_gaps, report_obstacle, seconds};
+use crate::output::group_lag::{add_times_if_allowed, diagnosis, report, seconds};
 use crate::output::{Output, Table, cells, share_group};
+use crate::tools::diagnosis::Weight;
 use crate::types::{GroupKind, TimestampMs};
 use std::collections::HashMap;
 
@@ -18,6 +19,7 @@ pub async fn describe(cluster: &mut Cluster, output: Output, name: &str) -> Resu
         about.column("not ready", [group.obstacle.as_deref().into()]);
     }
     let mut lag = admin.lag(&group).await?;
+    let remarks = diagnosis(&admin, &group, &lag).await;
     let mut partitions = partitions(&group, &lag);
     let statuses = if group.kind == GroupKind::Share { admin.share_statuses(name).await } else { ShareStatuses::new() };
     if output.is_for_people() {
@@ -35,8 +37,7 @@ pub async fn describe(cluster: &mut Cluster, output: Output, name: &str) -> Resu
     tables.extend(oldest);
     tables.extend((group.kind == GroupKind::Streams).then(|| ("tasks", tasks(&group))));
     output.print_all(&tables)?;
-    report_obstacle(&group);
-    report_gaps(&lag);
+    report(&lag, &remarks, |weight| weight != Weight::Summary || output.is_for_people());
     Ok(())
 }
 

@@ -22,7 +22,7 @@ pub(super) enum Command {
     /// List consumer and share groups.
     #[command(visible_alias = "ls")]
     List,
-    /// Show the members of a group, their partitions and their lag.
+    /// Show the members of a group, their partitions, their lag and its cause.
     #[command(
         after_help = "For a share group, the command also shows how many records are in flight or waiting, and what holds
 up the oldest unfinished record. Only Klamm's brokers report this.
@@ -38,7 +38,7 @@ keeps them in memory, so a restart or a change of leader resets them."
     /// Reset the committed offsets of a group without members.
     #[command(
         after_help = "POSITION is start, end, an offset, -10 (ten before the end), @2026-12-24T18:30 (UTC), '@15min ago',
-or stored+10 and stored-10 (relative to the committed offset).
+or +10 and stored-10 (relative to the committed offset).
 
 Without --topic, the command resets all partitions that have a committed offset. A share group receives
 the records from the new position onward, including those that it has already acknowledged.
@@ -46,7 +46,8 @@ the records from the new position onward, including those that it has already ac
 Examples:
   klamm group seek billing --to start -t orders --dry-run
   klamm group seek billing --to @2026-12-24T18:30 --dry-run
-  klamm group seek billing --to stored-100 --yes"
+  klamm group seek billing --to stored-100 --yes
+  klamm group seek billing -t orders:0 --to +1 --dry-run  # skip one record"
     )]
     #[command(visible_alias = "reset", alias = "reset-offsets")]
     Seek {

@@ -73,13 +73,15 @@ pub(crate) async fn seek(
         let similar = similar_group(cluster, group).await.map(|similar| format!("; {similar}")).unwrap_or_default();
         return Err(usage(format!("group {group} has no committed offsets: select partitions with --topic{similar}")));
     }
-    let position = match to.strip_prefix("stored").filter(|distance| !distance.is_empty()) {
-        None => parse_position(to).map_err(usage)?,
-        Some(distance) => {
-            let distance = distance.parse();
-            Position::Committed(distance.map_err(|_| usage(format!("'{to}': expected stored+N or stored-N")))?)
-        }
-    };
+    let to = to.trim();
+    let position =
+        match to.strip_prefix("stored").filter(|distance| !distance.is_empty()).or(to.starts_with('+').then_some(to)) {
+            None => parse_position(to).map_err(usage)?,
+            Some(distance) => {
+                let distance = distance.parse();
+                Position::Committed(distance.map_err(|_| usage(format!("'{to}': expected +N, stored+N or stored-N")))?)
+            }
+        };
     let isolation = match position {
         // A group that reads uncommitted records can be beyond an open transaction.
         Position::Offset(_) | Position::Committed(_) => Isolation::ReadUncommitted,

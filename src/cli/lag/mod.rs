@@ -10,10 +10,11 @@ mod trend;
 
 use super::connection::offline::{await_group_coordinators, check_coordinator, missing_groups};
 use super::input::position;
-use super::output::group_lag::{add_times_if_allowed, check_exists, report_gaps, report_obstacle, seconds};
+use super::output::group_lag::{add_times_if_allowed, check_exists, diagnosis, report, seconds};
 use super::output::{Output, Table, cells, share_group};
 use super::{ConnectionOptions, FAILED, Failure, printable, units, with_cluster};
 use crate::client::admin::{Admin, Group, GroupLag, PartitionLag, ShareStatuses, Task};
+use crate::tools::diagnosis::{Remark, Weight};
 use crate::types::{GroupId, GroupKind, TimestampMs, parse_duration};
 use crate::wire::share_status::ShareStatus;
 use clap::Args;
@@ -37,6 +38,8 @@ const NOTABLE_SECONDS: u64 = 10;
 permission to read the topic. If a consumer group has no commit for an assigned partition, lag counts
 from the first offset. The lag of a share group is the number of its unfinished records, including
 delayed ones.
+
+On standard error, the command says why a group is stuck or gets no records, as far as that is known.
 
 The command exits with 1 if a named group does not exist. Without --watch, it also exits with 1 if a
 leaderless partition makes the result incomplete.
@@ -116,6 +119,7 @@ impl Limit {
 struct Reading {
     described: Group,
     lag: GroupLag,
+    remarks: Vec<Remark>,
     at: TimestampMs,
     /// Only for a share group on a terminal.
     statuses: ShareStatuses,
@@ -193,8 +197,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
                 print!("\x1b[H\x1b[J");
             }
             arguments.output.print(&table(arguments, &all, &trends))?;
-            all.iter().for_each(|group| report_obstacle(&group.described));
-            all.iter().for_each(|group| report_gaps(&group.lag));
+            all.iter().for_each(|group| report(&group.lag, &group.remarks, |weight| arguments.shows(weight)));
             let has_all_groups = !arguments.groups.is_empty() || missing_groups(cluster).await?.is_empty();
             if arguments.watch {
                 tokio::time::sleep(WATCH_INTERVAL).await;
@@ -213,6 +216,14 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
 }
 
 impl Arguments {
+    fn shows(&self, weight: Weight) -> bool {
+        match weight {
+            Weight::Alarm(_) | Weight::Warning => true,
+            Weight::Hint => !self.groups.is_empty(),
+            Weight::Summary => false,
+        }
+    }
+
     fn asks_for_seconds(&self) -> bool {
         self.seconds || self.trend || matches!(self.max, Some(Limit::Time(_)))
     }
@@ -236,6 +247,7 @@ async fn read(admin: &Admin, arguments: &Arguments) -> Result<Vec<Reading>, Fail
             check_exists(admin, &name).await?;
             eprintln!("klamm: group {} has no offsets, or only in topics that you may not describe", printable(&name));
         }
+        let remarks = diagnosis(admin, &described, &lag).await;
         if arguments.asks_for_seconds() {
             admin.add_times(&mut lag).await?;
         }
@@ -244,7 +256,7 @@ async fn read(admin: &Admin, arguments: &Arguments) -> Result<Vec<Reading>, Fail
         if arguments.output.is_for_people() && is_share_group {
             statuses = admin.share_statuses(&name).await;
         }
-        all.push(Reading { described, lag, at, statuses });
+        all.push(Reading { described, lag, remarks, at, statuses });
     }
     all.sort_by_key(|group| std::cmp::Reverse(group.records()));
     if arguments.output.is_for_people() && !arguments.asks_for_seconds() {

@@ -1,8 +1,9 @@
-//! What `klamm lag` and `klamm group` say about missing groups and uncertain lags.
+//! What `klamm lag` and `klamm group` say beside their tables.
 
 use crate::client::admin::{Admin, Group, GroupLag, PartitionLag};
 use crate::client::{Error, check};
-use crate::types::{GroupKind, TimestampMs};
+use crate::tools::diagnosis::{Facts, Remark, Weight, diagnose};
+use crate::types::TimestampMs;
 use crate::units::counted;
 use crate::wire::ErrorCode;
 use crate::{Failure, printable};
@@ -23,35 +24,17 @@ pub(crate) async fn check_exists(admin: &Admin, group: &str) -> Result<(), Failu
     Ok(check(ErrorCode::GroupIdNotFound.code(), None, format!("group {group}"))?)
 }
 
-/// Says on standard error why a streams group cannot run.
-pub(crate) fn report_obstacle(group: &Group) {
-    if let Some(obstacle) = &group.obstacle {
-        eprintln!("klamm: {}", printable(format_args!("group {} is not ready: {obstacle}", group.id)));
-    }
+/// The diagnosis of a group. Call it before the times are added.
+pub(crate) async fn diagnosis(admin: &Admin, group: &Group, lag: &GroupLag) -> Vec<Remark> {
+    // The brokers leave out what the user may not describe.
+    diagnose(&Facts::gather(admin, group, lag, &|_| true).await)
 }
 
-/// Says on standard error in how many partitions the lag does not count from a committed offset, or is unknown.
-pub(crate) fn report_gaps(lag: &GroupLag) {
+/// Prints the remarks with a wanted weight on standard error, and says if the lag is incomplete.
+pub(crate) fn report(lag: &GroupLag, remarks: &[Remark], is_wanted: impl Fn(Weight) -> bool) {
     let group = printable(&lag.id);
-    if let count @ 1.. = lag.uncommitted_partitions() {
-        eprintln!(
-            "klamm: group {group} has no commit in {}; the lag there counts from the first offset",
-            counted(count, "partition")
-        );
-    }
-    if lag.is_rebalancing() {
-        eprintln!(
-            "klamm: group {group} is rebalancing; until that is complete, its lag omits partitions without a commit"
-        );
-    }
-    let is_beyond_end = |partition: &&PartitionLag| {
-        lag.kind != GroupKind::Share && partition.end.is_some() && partition.committed > partition.end
-    };
-    if let count @ 1.. = lag.partitions.iter().filter(is_beyond_end).count() {
-        eprintln!(
-            "klamm: group {group} is beyond the end of {}, as after a loss of records; the lag there omits new records",
-            counted(count, "partition")
-        );
+    for remark in remarks.iter().filter(|remark| is_wanted(remark.weight)) {
+        eprintln!("klamm: {}", printable(remark.text(&format!("group {}", lag.id))));
     }
     if let count @ 1.. = lag.partitions.iter().filter(|lag| lag.is_offline()).count() {
         eprintln!("klamm: the lag of group {group} lacks {} without a leader", counted(count, "partition"));

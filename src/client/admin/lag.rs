@@ -262,14 +262,14 @@ impl Admin {
             Some((partition_key(&lag.partition), unread.start.0..unread.end.0))
         });
         let unread: BTreeMap<Partition, Range<i64>> = unread.collect();
-        let oldest = follow_moves(|| Box::pin(self.first_timestamps(unread.clone()))).await?;
+        let oldest = follow_moves(|| Box::pin(self.first_records(unread.clone()))).await?;
         for lag in group.partitions.iter_mut().filter(|lag| lag.records().is_some()) {
             lag.unread_since = match oldest.get(&partition_key(&lag.partition)) {
                 _ if lag.records() == Some(0) => Some(ONLY_MARKERS),
                 None => Some(ONLY_MARKERS),
                 // The record has no timestamp.
-                Some(..0) => None,
-                Some(timestamp) => Some(TimestampMs(*timestamp)),
+                Some((_, ..0)) => None,
+                Some((_, timestamp)) => Some(TimestampMs(*timestamp)),
             };
         }
         Ok(())

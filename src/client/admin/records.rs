@@ -129,12 +129,12 @@ impl Admin {
         }
     }
 
-    /// The timestamp of the first record in each range of offsets. A range without records, such as one with only the marker of a
+    /// The offset and timestamp of the first record in each range of offsets. A range without records, such as one with only the marker of a
     /// transaction, is missing in the result.
-    pub(super) async fn first_timestamps(
+    pub async fn first_records(
         &self,
         mut ranges: BTreeMap<Partition, Range<i64>>,
-    ) -> Result<HashMap<Partition, i64>, Error> {
+    ) -> Result<HashMap<Partition, (i64, i64)>, Error> {
         let mut found = HashMap::new();
         ranges.retain(|_, range| !range.is_empty());
         if ranges.is_empty() {
@@ -165,7 +165,7 @@ impl Admin {
         leader: i32,
         ranges: &mut BTreeMap<Partition, Range<i64>>,
         partition_bytes: i32,
-        found: &mut HashMap<Partition, i64>,
+        found: &mut HashMap<Partition, (i64, i64)>,
     ) -> Result<bool, Error> {
         ranges.retain(|partition, range| !range.is_empty() && !found.contains_key(partition));
         if ranges.is_empty() {
@@ -183,7 +183,9 @@ impl Admin {
                 let chunk = Chunk::new(partition.clone(), range.start, batches, Vec::new(), Isolation::ReadUncommitted);
                 let Ok(chunk) = chunk else { continue };
                 chunk.each(|offset, batch, record| {
-                    found.extend(range.contains(&offset.0).then(|| (partition.clone(), record.timestamp(batch).0)));
+                    found.extend(
+                        range.contains(&offset.0).then(|| (partition.clone(), (offset.0, record.timestamp(batch).0))),
+                    );
                     ControlFlow::Break(())
                 })?;
                 range.start = chunk.next_offset;

@@ -39,6 +39,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
+const ANONYMOUS: &str = "ANONYMOUS";
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// How a listener authenticates its clients.
@@ -125,7 +126,12 @@ impl Principal {
 
     /// `User:ANONYMOUS`: a client that has not authenticated.
     pub fn anonymous() -> Principal {
-        Principal::user("ANONYMOUS")
+        Principal::user(ANONYMOUS)
+    }
+
+    /// Whether this is [`Principal::anonymous`].
+    pub fn is_anonymous(&self) -> bool {
+        self.kind == Principal::USER && &*self.name == ANONYMOUS
     }
 
     /// The part before the colon.

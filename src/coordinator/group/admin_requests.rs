@@ -1,11 +1,13 @@
 //! Requests to list, describe and delete groups of any kind.
 
+use super::history::{FirstCommit, RebalanceLoop};
 use super::offsets::TopicOffsets;
 use super::shard::{Groups, ListedGroup};
 use super::{DescribedGroup, Group};
 use crate::share::StateStore;
-use crate::types::GroupId;
+use crate::types::{GroupId, TopicPartition};
 use crate::{GroupCoordinator, GroupError};
+use std::collections::BTreeMap;
 
 impl GroupCoordinator {
     /// Deletes a group with its offsets or, for a share group, with its states.
@@ -39,6 +41,21 @@ impl GroupCoordinator {
                 self.without_deleted_topics(shard.all_replicated_offsets(group, high_watermark)),
             )
         })
+    }
+
+    /// Whether and why a group rebalances again and again.
+    pub fn rebalance_loop(&self, group: &GroupId) -> Option<RebalanceLoop> {
+        self.history.rebalance_loop(group)
+    }
+
+    /// The groups that do.
+    pub fn rebalancing_groups(&self) -> Vec<GroupId> {
+        self.history.looping_groups()
+    }
+
+    /// The first commits of a group in the last day, as far as this process has seen and kept them.
+    pub fn first_commits(&self, group: &GroupId) -> BTreeMap<TopicPartition, FirstCommit> {
+        self.history.first_commits(group)
     }
 
     /// All groups that this broker coordinates.

@@ -3,6 +3,7 @@
 use super::GroupContext;
 use super::classic::{Claim, ClassicGroupContext, JoinReply, JoinRequest, LeavingMember, SyncReply, SyncRequest};
 use super::completion::GroupResult;
+use super::history::Departure;
 use super::shard::Groups;
 use crate::metadata::ClusterImage;
 use crate::runtime::Done;
@@ -13,6 +14,15 @@ use tokio::sync::oneshot;
 impl GroupCoordinator {
     /// Handles JoinGroup: adds a member, and waits for the others.
     pub async fn join(&self, group: &GroupId, request: JoinRequest) -> JoinReply {
+        let (client_id, rebalance_timeout) = (request.client_id.clone(), request.rebalance_timeout);
+        let reply = self.add_member(group, request).await;
+        if reply.error.is_none() {
+            self.history.record_join(group, &reply.member_id, &client_id, rebalance_timeout);
+        }
+        reply
+    }
+
+    async fn add_member(&self, group: &GroupId, request: JoinRequest) -> JoinReply {
         let member_id = request.member_id.clone();
         let refused = |error| JoinReply::refused(error, member_id.clone());
         if group.as_str().is_empty() {
@@ -107,10 +117,16 @@ impl GroupCoordinator {
         if group.as_str().is_empty() {
             return Err(GroupError::InvalidGroupId);
         }
-        if let Some(left) = self.leave_consumer_group(group, leavers).await {
-            return left;
-        }
         let image = self.images.load_full();
-        self.update(group, &image, |shard, _, cx| Ok(shard.leave(group, leavers, cx))).await
+        let outcomes = match self.leave_consumer_group(group, leavers).await {
+            Some(outcomes) => outcomes?,
+            None => {
+                self.update::<_, GroupError>(group, &image, |shard, _, cx| Ok(shard.leave(group, leavers, cx))).await?
+            }
+        };
+        for (leaver, _) in leavers.iter().zip(&outcomes).filter(|(_, outcome)| outcome.is_ok()) {
+            self.history.record_departure(group, &leaver.member_id, &Departure::Left(leaver.reason.clone()));
+        }
+        Ok(outcomes)
     }
 }

@@ -43,6 +43,14 @@ impl GroupCoordinator {
             shard.consumer_group_heartbeat(group, &request, &consumer_cx, classic_cx)
         };
         let reply = self.update(group, &image, decide).await;
+        if let Ok(reply) = &reply {
+            self.history.record_heartbeat(
+                group,
+                &reply.member_id,
+                request.action,
+                (&request.client_id, request.rebalance_timeout),
+            );
+        }
         reply.map_err(|detailed| DetailedGroupError { error: self.unknown_group(detailed.error), ..detailed })
     }
 

@@ -6,6 +6,7 @@ use super::GroupContext;
 use super::classic::{ClassicGroupContext, PendingReply};
 use super::completion::GroupResult;
 use super::error::GroupError;
+use super::history::History;
 use super::shard::Groups;
 use crate::config::GroupsConfig;
 use crate::metadata::ClusterImage;
@@ -39,6 +40,7 @@ pub struct GroupCoordinator {
     pub(super) share_state_locks: [tokio::sync::Mutex<()>; 32],
     /// When the broker had opened its logs.
     pub(super) started_at: Instant,
+    pub(super) history: History,
 }
 
 impl GroupCoordinator {
@@ -54,6 +56,7 @@ impl GroupCoordinator {
             config,
             images,
             started_at: Instant::now(),
+            history: History::default(),
             matching: BlockingPermits::new(1),
             unknown_members_rejoin: AtomicBool::new(false),
             followed: watch::Sender::new(Offset::ZERO),
@@ -105,8 +108,15 @@ impl GroupCoordinator {
         let broker = self.runtime.partitions().config();
         let done = self.runtime.run(slot, Some(group), |shard, log, now| {
             let cx = GroupContext { now, image, config: &self.config, broker: &broker };
-            let mut classic_cx = ClassicGroupContext { now, config: &self.config, replies: &mut replies, append: None };
+            let mut classic_cx = ClassicGroupContext {
+                now,
+                config: &self.config,
+                replies: &mut replies,
+                append: None,
+                removed: Vec::new(),
+            };
             let CoordinatorResult { records, reply, completion } = decide(shard, &cx, &mut classic_cx)?;
+            classic_cx.removed.iter().for_each(|(member, why)| self.history.record_departure(group, member, why));
             let appended = log.append_and_apply(shard, records, Writer::Coordinator);
             shard.complete(group, completion, appended, &cx, &mut classic_cx)?;
             debug_assert!(classic_cx.append.is_none(), "completions append nothing");

@@ -19,6 +19,7 @@ pub(super) mod coordinator;
 pub(super) mod error;
 mod expiry;
 mod expressions;
+pub(super) mod history;
 pub(super) mod lost;
 pub(super) mod modern;
 pub(super) mod offset_requests;
@@ -178,6 +179,7 @@ impl Group {
             Group::Consumer(group) => {
                 let cx = cx.consumer(id);
                 let expired = group.expire(&cx, grace_ends_at);
+                classic_cx.removed.extend(expired.iter().map(|id| (id.clone(), group.departure(id, cx.now.instant))));
                 GroupResult::for_consumer_group(id, group.remove_members(&expired, (), &cx))
             }
             Group::Share(group) => {

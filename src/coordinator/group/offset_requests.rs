@@ -3,6 +3,7 @@
 //! Invariant: no offset of a deleted topic is returned, even if the shard still has it.
 
 use super::classic::Claim;
+use super::history::FirstCommit;
 use super::offsets::TopicOffsets;
 use super::schema::CommittedOffset;
 use super::shard::{Commit, Groups, ShardContext};
@@ -50,11 +51,32 @@ impl GroupCoordinator {
         let committed = self.runtime.update_and_replicate(group, |shard, now| {
             before_wait();
             self.prepare_commits(shard, group, &mut commits);
+            self.record_first_commits(shard, group, &commits);
             let is_refused = committers == Committers::Classic
                 && shard.group(group).is_some_and(|group| group.has_member_with_epoch(&claim.member_id));
             if is_refused { Err(GroupError::StaleMemberEpoch) } else { shard.commit(group, claim, commits, &cx(now)) }
         });
         committed.await.map_err(|error| self.unknown_group(error))
+    }
+
+    /// Notes whether the first commit in a partition is at its end, which suggests that the consumer has started there.
+    fn record_first_commits(&self, shard: &Groups, group: &GroupId, commits: &[Commit]) {
+        let partitions = self.runtime.partitions();
+        for Commit { topic, partition, committed } in commits {
+            if shard.committed_offset(group, topic, *partition).is_some() {
+                continue;
+            }
+            let replica = partitions.find(topic.as_str(), *partition).ok();
+            let replica = replica.filter(|replica| replica.leadership().isr.contains(&partitions.config().node_id));
+            let records = replica.map(|replica| {
+                let positions = replica.positions();
+                let is_at_end =
+                    (positions.high_watermark.offset..=positions.log_end.offset).contains(&committed.offset);
+                if is_at_end { committed.offset.0 - positions.log_start.0 } else { 0 }
+            });
+            let partition = TopicPartition { topic: topic.clone(), partition: *partition };
+            self.history.record_first_commit(group, partition, FirstCommit { offset: committed.offset, records });
+        }
     }
 
     /// Stores offsets from the source of a mirror, unless the group has moved here.
@@ -85,6 +107,7 @@ impl GroupCoordinator {
         let Done { value, end } = self.runtime.update_as(&slot, Some(group), writer, |shard, now| {
             let cx = ShardContext { config: &self.config, image: &image, now };
             self.prepare_commits(shard, group, &mut commits);
+            self.record_first_commits(shard, group, &commits);
             shard.commit_in_transaction(group, claim, commits, &cx)
         })?;
         self.runtime.wait_until_replicated(&slot, end).await.map_err(GroupError::from)?;

@@ -24,6 +24,14 @@ impl GroupCoordinator {
             shard.streams_group_heartbeat(group, request, &cx.streams(group))
         };
         let reply = self.update(group, &image, decide).await;
+        if reply.is_ok() {
+            self.history.record_heartbeat(
+                group,
+                &request.member_id,
+                request.action,
+                (&request.client_id, request.rebalance_timeout),
+            );
+        }
         reply.map_err(|detailed| DetailedGroupError { error: self.unknown_group(detailed.error), ..detailed })
     }
 

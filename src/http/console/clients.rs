@@ -1,15 +1,16 @@
-//! The clients of all brokers, grouped by address, user, software and listener.
+//! The clients of all brokers, grouped by address, client ID, user, software and listener.
 
 use super::client_metrics;
 use super::html::layout::{Head, Section, empty, live, name_filter};
 use super::html::table::{Column, paged, table};
 use super::html::text::{count, name};
 use super::page::Page;
-use super::reports::{Origin, Query, Reports};
+use super::reports::{Query, Reports};
 use super::request::PageRequest;
 use crate::client_metrics::ClientReport;
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
+use klamm_services::applications::query::Origin;
 use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -51,8 +52,9 @@ impl Page for Clients {
     }
 
     fn render(&self, request: &PageRequest) -> Markup {
-        const COLUMNS: [Column; 5] = [
+        const COLUMNS: [Column; 6] = [
             Column::text("Address"),
+            Column::text("Client ID"),
             Column::text("User"),
             Column::text("Software"),
             Column::text("Listener"),
@@ -65,6 +67,7 @@ impl Page for Clients {
                 @if rows.is_empty() { (empty(&request.address, "client", html! { "No clients are connected." })) } @else {
                     (table("Clients", &COLUMNS, html! { @for Row { origin, connections } in rows { tr {
                         th scope="row" { (origin.address) }
+                        td.name { @match &origin.client_id { Some(id) => (name(id)), None => span.note { "unknown" } } }
                         td.name { @match &origin.user { Some(user) => (name(user)), None => span.note { "anonymous" } } }
                         td.name { @match &origin.software { Some(software) => (software), None => span.note { "unknown" } } }
                         td { (origin.listener) }

@@ -9,8 +9,10 @@ use crate::metadata::Endpoint;
 use crate::partition::Partition;
 use crate::quota::ClientIdentity;
 use crate::record::Sampler;
+use crate::refusals::{Cause, Refusal, Refusals};
 use crate::runtime::logging::{debug, info};
 use crate::security::{Authorizer, Operation, Principal, Resource};
+use crate::types::{QUOTED_BYTES_MAX, shortened};
 use crate::wire::{ApiKey, ErrorCode, NONE, RequestHeader};
 use parking_lot::Mutex;
 use std::fmt::Display;
@@ -38,6 +40,10 @@ pub struct Client {
     pub is_forwarded: bool,
     /// The client software from ApiVersions (KIP-511).
     pub software: Mutex<Option<Software>>,
+    /// The client id of the first request that had one, shortened.
+    pub first_client_id: OnceLock<Box<str>>,
+    /// Records the requests that are refused. Only the clients of a listener have it.
+    pub refusals: Option<Arc<Refusals>>,
     /// The topics that the client reads and writes.
     pub activity: Activity,
     /// Whether a Produce request of the client is being handled at this moment.
@@ -70,6 +76,8 @@ impl Client {
             has_quotas: true,
             is_forwarded: false,
             software: Mutex::default(),
+            first_client_id: OnceLock::new(),
+            refusals: None,
             activity: Activity::default(),
             metadata_offset: AtomicI64::new(-1),
             is_appending: AtomicBool::new(false),
@@ -130,7 +138,12 @@ pub struct Call<'a> {
 impl Client {
     /// The name of an authenticated user, for the log.
     pub fn user(&self) -> Option<&str> {
-        Some(self.principal.name()).filter(|_| self.principal != Principal::anonymous())
+        Some(self.principal.name()).filter(|_| !self.principal.is_anonymous())
+    }
+
+    /// The name and version of the client's software, if it has stated them.
+    pub fn software_name(&self) -> Option<String> {
+        self.software.lock().as_ref().map(|software| format!("{} {}", software.name, software.version))
     }
 
     /// The client's IP address in the form that ACLs and quotas use.
@@ -148,6 +161,9 @@ impl<'a> Call<'a> {
     /// The request with this header, in a frame of so many bytes.
     pub fn new(client: &'a Client, header: &RequestHeader<'a>, received_at: Instant, bytes: usize) -> Call<'a> {
         let RequestHeader { api_key: api, api_version: version, correlation_id, client_id } = *header;
+        if let Some(id) = client_id {
+            client.first_client_id.get_or_init(|| shortened(id, QUOTED_BYTES_MAX).into());
+        }
         Call { client, api, version, correlation_id, client_id, received_at, bytes, fault: None, fault_topic: None }
     }
 
@@ -174,12 +190,23 @@ impl<'a> Call<'a> {
             return Ok(());
         }
         debug!(principal = %self.client.principal, peer = %self.client.peer, api = %self.api, ?operation, ?resource, "not authorized");
+        if is_needed(self.api, operation, resource) {
+            self.record_refusal(resource, Cause::MissingPermission(operation), "");
+        }
         Err(match resource {
             Resource::Topic(_) => ErrorCode::TopicAuthorizationFailed,
             Resource::Group(_) => ErrorCode::GroupAuthorizationFailed,
             Resource::TransactionalId(_) => ErrorCode::TransactionalIdAuthorizationFailed,
             Resource::Cluster => ErrorCode::ClusterAuthorizationFailed,
         })
+    }
+
+    /// Leaves a trace of a refusal in the log and the findings. `detail` is the message for the client.
+    #[cold]
+    pub(super) fn record_refusal(&self, resource: Resource<'_>, cause: Cause, detail: &str) {
+        let Client { refusals: Some(refusals), principal, .. } = self.client else { return };
+        let client_id = self.client_id.unwrap_or_default();
+        refusals.record(&Refusal { resource, cause, detail, client_id, principal, host: self.client.host() });
     }
 
     /// Logs an administrative change that has succeeded. `change` completes "client …".
@@ -235,4 +262,21 @@ impl<'a> Call<'a> {
     pub fn endpoint<'b>(&self, broker: &'b crate::metadata::Broker) -> Option<&'b Endpoint> {
         broker.endpoints.iter().find(|endpoint| endpoint.name == self.client.listener)
     }
+}
+
+/// Whether a client fails without a permission. Lists leave out what it may not describe, and tools try what they may do in the cluster.
+fn is_needed(api: ApiKey, operation: Operation, resource: Resource<'_>) -> bool {
+    if resource == Resource::Cluster {
+        return operation == Operation::IdempotentWrite;
+    }
+    // Producers and consumers fail at these requests, before they ask for Write or Read.
+    const FIRST_REQUESTS: [ApiKey; 6] = [
+        ApiKey::Metadata,
+        ApiKey::FindCoordinator,
+        ApiKey::ListOffsets,
+        ApiKey::ConsumerGroupHeartbeat,
+        ApiKey::ShareGroupHeartbeat,
+        ApiKey::StreamsGroupHeartbeat,
+    ];
+    FIRST_REQUESTS.contains(&api) || ![Operation::Describe, Operation::DescribeConfigs].contains(&operation)
 }

@@ -14,6 +14,7 @@ mod schema_registry;
 
 use crate::client::Router;
 use crate::client_metrics::ClientMetrics;
+use crate::clients::Clients;
 use crate::config::{BrokerConfig, QuotasConfig};
 use crate::coordinator::GroupCoordinator;
 use crate::coordinator::share::{ShareCoordinator, StateStore};
@@ -25,6 +26,8 @@ use crate::metadata::ClusterImage;
 use crate::mirror::{LocalCluster, Mirrors};
 use crate::partition::PartitionManager;
 use crate::quota::{ClientQuotas, ReplicationTraffic, Windows};
+use crate::recent_producers::RecentProducers;
+use crate::refusals::Refusals;
 use crate::runtime::{BlockingPermits, Clock, Task};
 use crate::security::Authorizer;
 use crate::share_partition::SharePartitions;
@@ -41,6 +44,7 @@ pub use faults::Faults;
 use fetch_sessions::FetchSessions;
 use futures_util::future::BoxFuture;
 use klamm_protocol::peers::LinkFaults;
+use klamm_services::applications::Progress;
 use klamm_services::health::Checks;
 use klamm_services::recovery::repair::{Repairs, Schedule};
 use observers::Observers;
@@ -128,6 +132,8 @@ pub struct NodeContext {
     pub first_topics: OnceLock<Vec<NewTopic>>,
     /// The checks of the disk and the listeners.
     pub checks: Arc<Checks>,
+    pub(super) clients: Clients,
+    pub(super) refusals: Arc<Refusals>,
     pub(super) observers: Observers,
 }
 
@@ -144,6 +150,10 @@ pub struct Services {
     pub mirrors: Mirrors,
     /// The bucket. The start sets it before the broker serves.
     pub tier: OnceLock<Tier>,
+    /// For how long the groups here have not advanced.
+    pub progress: Progress,
+    /// The last producers of each topic.
+    pub producers: RecentProducers,
     /// The clients that push their metrics to this broker.
     pub client_metrics: ClientMetrics,
     /// Permits to recompress batches on blocking threads.
@@ -200,6 +210,8 @@ impl Services {
             groups,
             transactions: Arc::new(transactions),
             shares,
+            progress: Progress::default(),
+            producers: RecentProducers::default(),
             client_metrics: ClientMetrics::default(),
             recompression: BlockingPermits::new(config.max_memory.recompressions()),
             append_speed: AppendSpeed::new(),
@@ -330,6 +342,8 @@ impl NodeContext {
             faults: Faults::default(),
             checks: Arc::default(),
             observers: Observers::default(),
+            clients: Clients::default(),
+            refusals: Arc::default(),
             role,
             config,
             clock,

@@ -112,11 +112,6 @@ impl Examination {
         checked
     }
 
-    /// Whether [`investigate`](Examination::investigate) may send a request.
-    pub fn needs_investigation(&self) -> bool {
-        self.each().any(|(_, found)| found.has_bucket || !found.idle_transactions.is_empty())
-    }
-
     /// The brokers' own lists, without what other findings say better. Equal findings of several brokers become one.
     fn broker_findings(&self, diagnosis: &Diagnosis, data: &[Located], here: Option<i32>) -> Vec<Located> {
         let mut distinct: Vec<(&Finding, Vec<i32>)> = Vec::new();

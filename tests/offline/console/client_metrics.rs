@@ -50,7 +50,7 @@ fn the_diagnosis_of_a_lagging_group_uses_the_metrics_of_its_member() {
         !member.partitions.is_empty() && !member.must_report
     });
     let diagnosis = || console.json(&format!("/group?id={}", group.as_str()))["diagnosis"].to_string();
-    assert!(diagnosis().contains("not committed in 1 partition"), "{}", diagnosis());
+    assert!(diagnosis().contains("has never committed"), "{}", diagnosis());
     push_as_stuck_consumer(&mut client);
     wait_until("the diagnosis has the cause", || diagnosis().contains("reports that it has not polled for 3 min"));
 }

@@ -174,7 +174,7 @@ fn a_partition_without_a_commit_lags_from_its_first_offset() {
     for console in [&cluster.local, &remote] {
         let page = console.json("/group?id=stuck");
         assert_eq!(fields(&page["partitions"], &["committed_offset", "lag"]), [json!([null]), json!([4])]);
-        assert!(page["diagnosis"].as_str().unwrap().contains("not committed in 1 partition"), "{page}");
+        assert!(page["diagnosis"].as_str().unwrap().contains("has never committed"), "{page}");
         assert!(page["group"]["lag_seconds"].as_f64() > Some(50.0), "{page}");
     }
     let (_, metrics) = cluster.local.get("/metrics");

@@ -69,6 +69,7 @@ const FIELDS: &[&str] = &[
     "producer_id",
     "reason",
     "records",
+    "remedy",
     "reserve_bytes",
     "resource",
     "result",

@@ -9,6 +9,7 @@ pub(super) use crate::tools::health::DamagedPartition;
 use crate::client::{Cluster, Error, Settings};
 use crate::output::{Output, Table, cells};
 use crate::tools::balance::{Cause, IllPartition, Impact, QuorumResponse};
+use crate::tools::diagnosis::group_findings;
 use crate::tools::health::causes::describe;
 use crate::tools::health::{Assessment, Examination, Located, NAMED_MAX, NO_LEADER, SET_ASIDE};
 use crate::types::Finding;
@@ -49,9 +50,7 @@ pub async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitC
         );
     }
     let mut assessment = examined.assess(None);
-    if examined.needs_investigation()
-        && let Err(error) = investigate(&examined, &mut assessment, &settings).await
-    {
+    if let Err(error) = investigate(&examined, &mut assessment, &settings).await {
         eprintln!("klamm: open transactions were not checked: {}", printable(error));
     }
     for Finding { problem, next_step, .. } in assessment.findings().filter(|finding| !finding.fails_health) {
@@ -73,8 +72,16 @@ pub async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitC
     if is_healthy { printed.map(|()| ExitCode::SUCCESS) } else { Ok(ExitCode::from(FAILED)) }
 }
 
+/// Adds the findings that need further requests, and those about groups.
 async fn investigate(examined: &Examination, assessment: &mut Assessment, settings: &Settings) -> Result<(), Error> {
-    examined.investigate(assessment, &Cluster::connect(settings.clone()).await?.admin()).await
+    let brokers = Vec::from_iter(examined.reports.iter().filter(|(_, report)| report.is_ok()).map(|(id, _)| *id));
+    if brokers.is_empty() {
+        return Ok(());
+    }
+    let admin = Cluster::connect(settings.clone()).await?.admin();
+    let groups = group_findings(&admin, brokers, &|_| true).await;
+    assessment.others.extend(groups.into_iter().map(|finding| Located { finding, partition: None }));
+    examined.investigate(assessment, &admin).await
 }
 
 /// The damage that the running brokers have found.

@@ -40,6 +40,7 @@ pub use record::{StoredGroup, StoredMember};
 
 use crate::GroupError;
 use crate::config::GroupsConfig;
+use crate::group::history::Departure;
 use crate::runtime::shard::Now;
 use crate::types::{Generation, GroupId, MemberId, TimestampMs};
 use bytes::Bytes;
@@ -61,6 +62,8 @@ pub struct ClassicGroupContext<'a> {
     pub replies: &'a mut Vec<PendingReply>,
     /// The record to append at the end of the operation, and what follows.
     pub append: Option<(StoredGroup, ClassicGroupCompletion)>,
+    /// The members that the operation has removed against their will, in a group of any kind.
+    pub removed: Vec<(MemberId, Departure)>,
 }
 
 impl ClassicGroupContext<'_> {

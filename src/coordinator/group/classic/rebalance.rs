@@ -3,6 +3,7 @@
 use super::member::Member;
 use super::{ClassicGroup, ClassicGroupCompletion, ClassicGroupContext, GroupState, JoinPhase, JoinReply, SyncReply};
 use crate::GroupError;
+use crate::group::history::Departure;
 use crate::runtime::shard::Now;
 use crate::types::{Generation, MemberId};
 use bytes::Bytes;
@@ -95,6 +96,7 @@ impl ClassicGroup {
         if !absent.is_empty() {
             info!(group = %self.id, members = absent.len(), "removed members that did not join in time");
             absent.iter().for_each(|id| self.remove(id));
+            cx.removed.extend(absent.into_iter().map(|id| (id, Departure::RebalanceTimeout)));
         }
         if !self.members.is_empty() && !self.elect_leader() {
             // All members are static and absent. Wait until one joins or their sessions end.
@@ -229,6 +231,7 @@ impl ClassicGroup {
             }
             info!(group = %self.id, member = %id, "session timed out; removed the member");
             self.expel(&id, cx);
+            cx.removed.push((id.clone(), Departure::SessionTimeout));
             has_changed = true;
             if self.state != GroupState::PreparingRebalance {
                 self.rebalance(&format!("the session of {id} timed out"), cx);
@@ -246,6 +249,7 @@ impl ClassicGroup {
         let absent: Vec<MemberId> = self.pending_syncs.drain().collect();
         info!(group = %self.id, members = absent.len(), "removed members that did not send SyncGroup in time");
         absent.iter().for_each(|id| self.expel(id, cx));
+        cx.removed.extend(absent.into_iter().map(|id| (id, Departure::RebalanceTimeout)));
         self.rebalance("members did not send SyncGroup in time", cx);
     }
 

@@ -40,7 +40,8 @@ impl World {
     fn with<T>(&mut self, operation: impl FnOnce(&mut ClassicGroup, &mut ClassicGroupContext<'_>) -> T) -> T {
         let World { group, now, config, log, append_error, .. } = self;
         let mut replies = Vec::new();
-        let mut cx = ClassicGroupContext { now: *now, config, replies: &mut replies, append: None };
+        let mut cx =
+            ClassicGroupContext { now: *now, config, replies: &mut replies, append: None, removed: Vec::new() };
         let value = operation(group, &mut cx);
         if let Some((stored, completion)) = cx.append.take() {
             let appended = append_error.map_or(Ok(()), Err);

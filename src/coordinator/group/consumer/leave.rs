@@ -6,6 +6,7 @@ use super::draft::Draft;
 use super::record::{ConsumerGroupRecord, member_tombstones};
 use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatRequest};
 use crate::group::error::{DetailedGroupError, GroupError};
+use crate::group::history::Departure;
 use crate::group::modern::{GroupMetadata, HeartbeatReply, TargetMetadata, hash_topics};
 use crate::runtime::result::CoordinatorResult;
 use crate::types::{MemberEpoch, MemberId};
@@ -84,10 +85,16 @@ impl ConsumerGroup {
             member.revokes_by.map_or(expires_at, |revokes_by| revokes_by.min(expires_at))
         });
         for id in &expired {
-            let has_timed_out = self.members[id].expires_at.is_some_and(|at| at <= now);
+            let has_timed_out = self.departure(id, now) == Departure::SessionTimeout;
             let reason = if has_timed_out { "its session timed out" } else { "it did not revoke partitions in time" };
             info!(group = %self.id, member = %id, reason, "removed member");
         }
         expired
+    }
+
+    /// Why a member has expired.
+    pub(crate) fn departure(&self, id: &MemberId, now: Instant) -> Departure {
+        let has_timed_out = self.members[id].expires_at.is_some_and(|at| at <= now);
+        if has_timed_out { Departure::SessionTimeout } else { Departure::RebalanceTimeout }
     }
 }

@@ -355,7 +355,8 @@ fn with_two_consumers() -> (World, ClusterImage) {
         let config = world.config.clone();
         let now = world.now;
         let cx = GroupContext { now, image: &image, config: &config, broker: &broker };
-        let mut classic_cx = ClassicGroupContext { now, config: &config, replies: &mut Vec::new(), append: None };
+        let mut classic_cx =
+            ClassicGroupContext { now, config: &config, replies: &mut Vec::new(), append: None, removed: Vec::new() };
         let decided = world.shard.consumer_group_heartbeat(&id, &request, &cx.consumer(&id), &mut classic_cx);
         let CoordinatorResult { records, reply, completion } = decided.unwrap();
         records.into_iter().for_each(|record| world.shard.apply(record, None, now));
@@ -442,8 +443,13 @@ fn sessions_that_a_follower_loaded_long_ago_begin_when_it_takes_over() {
     for members in [1, 0] {
         world.pass(MINUTE);
         let cx = GroupContext { now: world.now, image: &image, config: &world.config, broker: &broker };
-        let mut classic_cx =
-            ClassicGroupContext { now: world.now, config: &world.config, replies: &mut Vec::new(), append: None };
+        let mut classic_cx = ClassicGroupContext {
+            now: world.now,
+            config: &world.config,
+            replies: &mut Vec::new(),
+            append: None,
+            removed: Vec::new(),
+        };
         let _ = world.shard.expire(&id, None, &cx, &mut classic_cx);
         assert_eq!(world.shard.member_count(&id), members);
     }

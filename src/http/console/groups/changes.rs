@@ -77,11 +77,14 @@ pub(super) async fn preview(request: PageRequest) -> Response {
 fn build_preview(request: &PageRequest, target: Position) -> Result<Preview, HttpError> {
     let group = find(request)?.lag;
     let topic = request.param("topic");
+    let index = request.param("partition");
     let mut current = BTreeMap::new();
     let mut left_out = 0;
     for lag in group.partitions.iter().filter(|_| group.kind != GroupKind::Share) {
         let name = &lag.partition;
-        if !topic.is_empty() && name.topic.as_str() != topic {
+        if !topic.is_empty() && name.topic.as_str() != topic
+            || !index.is_empty() && name.partition.0.to_string() != index
+        {
             continue;
         }
         if lag.end.is_some() && brokers::leader(request, name.topic.as_str(), name.partition).is_some() {

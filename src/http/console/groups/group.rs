@@ -6,24 +6,29 @@ use super::lookup::{FoundGroup, find};
 use super::row::{GroupRow, behind, rows, state};
 use super::share_group::{self, SharePage};
 use super::tasks::{self, TaskRow};
+use crate::client::Partition;
 use crate::client::admin::{Group, GroupLag, Member, PartitionLag};
 use crate::client_metrics::ClientReport;
 use crate::console::html::chart::{Chart, Unit, charts};
 use crate::console::html::form::{Form, hidden};
 use crate::console::html::layout::{Head, Section, live, tile};
 use crate::console::html::table::{Column, first, paged, table};
-use crate::console::html::text::{count, counted, name};
+use crate::console::html::text::{count, name};
 use crate::console::page::Page;
 use crate::console::reports::{Query, Report, Reports};
 use crate::console::request::PageRequest;
 use crate::console::{brokers, client_metrics};
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
+use crate::tools::diagnosis::{Facts, Remark, diagnose};
 use crate::types::{GroupKind, TimestampMs, TopicPartition};
 use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::{BTreeSet, HashMap};
 
+const SUBJECT: &str = "The group";
+/// The diagnosis compares the lag with that of five minutes ago.
+const TREND_SAMPLES: usize = 30;
 /// The modes of a reset, which are those of `kafka-consumer-groups --reset-offsets`.
 const MODES: [(&str, &str); 6] = [
     ("earliest", "the first offset"),
@@ -40,6 +45,8 @@ pub(super) struct GroupPage {
     coordinator: i32,
     assignor: String,
     diagnosis: String,
+    #[serde(skip)]
+    remarks: Vec<Remark>,
     /// Empty if the coordinator does not report the history of the lag.
     charts: Vec<Chart>,
     members: Vec<MemberRow>,
@@ -128,10 +135,17 @@ fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
         Chart::new("Unread records", Unit::Records, TimestampMs(report.sampled_at_ms), values)
     };
     let reporting = client_metrics::of_members(request, &described.members);
+    let is_visible = |resource: Resource<'_>| request.may_describe(resource);
+    let remarks = diagnose(&Facts {
+        earlier_lag: history.get(history.len().saturating_sub(TREND_SAMPLES)).copied(),
+        client_report: explain_lag(&described, &lag, &reporting),
+        ..request.wait(Facts::gather(&request.admin, &described, &lag, &is_visible))
+    });
     GroupPage {
         coordinator,
         group: rows(request, std::slice::from_ref(&lag), &reports).remove(0),
-        diagnosis: beyond_end(&lag).unwrap_or_else(|| diagnosis(&described, &lag, history, &reporting)),
+        diagnosis: Vec::from_iter(remarks.iter().map(|remark| remark.text(SUBJECT))).join(" "),
+        remarks,
         reporting,
         charts: report.map(chart).into_iter().collect(),
         members: members(&described.members, report),
@@ -141,73 +155,15 @@ fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
     }
 }
 
-/// The likely cause of the group's lag.
-fn diagnosis(group: &Group, lag: &GroupLag, history: &[i64], reporting: &[ClientReport]) -> String {
-    if let Some(obstacle) = &group.obstacle {
-        return format!("The application cannot run. {obstacle}");
-    }
-    let unread = lag.records(None);
-    if let unknown @ 1.. = lag.unknown_partitions() {
-        return format!(
-            "The lag in {} is unknown, because no leader responds. See Overview.",
-            counted(unknown, "partition")
-        );
-    }
-    if unread == 0 && !lag.is_rebalancing() {
-        return "The group has read all records.".into();
-    }
-    if group.members.is_empty() {
-        return "The group has no members, so nothing is being read. Start its consumers.".into();
-    }
+/// What the members that have unread records report about themselves.
+fn explain_lag(group: &Group, lag: &GroupLag, reporting: &[ClientReport]) -> Option<String> {
     let owned = owners(&group.members);
-    let orphans =
-        lag.partitions.iter().filter(|lag| lag.records().is_some_and(|n| n > 0) && !owned.contains_key(&lag.partition));
-    let orphans = orphans.count();
-    if group.state != "Stable" {
-        return "The group is rebalancing, and reads nothing until that is complete. If this continues, look for members that \
-                join and leave in the broker's log."
-            .into();
-    }
-    if orphans > 0 {
-        return format!(
-            "{orphans} partitions with unread records are not assigned to any member. The members may have changed their subscriptions."
-        );
-    }
     // A member that waits for records in a long poll reports the same as one that is stuck.
     let unread_in = lag.partitions.iter().filter(|lag| lag.records() > Some(0));
     let behind: BTreeSet<&str> = unread_in.filter_map(|lag| Some(&*owned.get(&lag.partition)?.client_id)).collect();
     let reporting: Vec<ClientReport> =
         reporting.iter().filter(|client| behind.contains(&*client.client_id)).cloned().collect();
-    if let Some(explanation) = client_metrics::explain_lag(&reporting) {
-        return explanation;
-    }
-    if let uncommitted @ 1.. = lag.uncommitted_partitions() {
-        return format!(
-            "The group has not committed in {}, whose records all count as unread. A consumer may be stuck at its first record, \
-             may have started at the end, or may never commit.",
-            counted(uncommitted, "partition")
-        );
-    }
-    let worst = lag.partitions.iter().max_by_key(|lag| lag.records());
-    let is_uneven = worst.is_some_and(|worst| {
-        let topic = &worst.partition.topic;
-        let others = lag.partitions.iter().filter(|lag| lag.partition.topic == *topic).count() - 1;
-        others > 0 && worst.records().unwrap_or(0) * 10 > lag.records(Some(topic)) * 9
-    });
-    if is_uneven {
-        return "Nearly all unread records are in one partition. Its consumer may be slow or stuck at a record, or most records have the \
-                same key."
-            .into();
-    }
-    match history.get(history.len().saturating_sub(30)) {
-        Some(before) if unread < *before => "The group is catching up: it reads faster than producers write.".into(),
-        Some(before) if unread > *before => {
-            "The group reads more slowly than producers write. Start more consumers, up to the number of partitions."
-                .into()
-        }
-        Some(_) => "The lag is stable: the group reads as fast as producers write.".into(),
-        None => "All partitions with unread records are assigned to members.".into(),
-    }
+    client_metrics::explain_lag(&reporting)
 }
 
 /// Asks the leaders for the ends of the partitions in which a group seems to be beyond the end. That of a follower on this broker may trail.
@@ -223,17 +179,6 @@ fn confirm_ends(request: &PageRequest, group: &mut GroupLag) {
     for lag in doubtful {
         lag.end = offsets.get(&lag.partition).map(|offsets| offsets.end);
     }
-}
-
-/// The diagnosis of a group that seems to have no lag, but has committed offsets beyond the end of partitions.
-fn beyond_end(group: &GroupLag) -> Option<String> {
-    let beyond = group.partitions.iter().filter(|lag| lag.committed > lag.end).count();
-    (beyond > 0 && group.unknown_partitions() == 0 && group.records(None) == 0).then(|| {
-        format!(
-            "The group is beyond the end of {}, as after a loss of records. The lag there omits new records.",
-            counted(beyond, "partition")
-        )
-    })
 }
 
 /// The member to which each partition is assigned.
@@ -281,7 +226,10 @@ impl Page for GroupPage {
     fn render(&self, request: &PageRequest) -> Markup {
         html! {
             (live("figures", html! {
-                p.diagnosis { (self.diagnosis) }
+                @for remark in &self.remarks {
+                    p.diagnosis { (remark.text(SUBJECT)) }
+                    @if let Some((partition, offset)) = &remark.record { (self.skip_form(request, partition, *offset)) }
+                }
                 dl.tiles {
                     (tile("State", state(&self.group.state)))
                     (tile("Members", count(self.group.members)))
@@ -356,6 +304,23 @@ impl GroupPage {
                 } } }))
                 (more)
             }
+        }
+    }
+
+    /// Leads to the record at which the group is stuck, and to the preview of a reset that skips it.
+    fn skip_form(&self, request: &PageRequest, (topic, index): &Partition, offset: i64) -> Markup {
+        let id = &self.group.id;
+        let may_read = request.allows(Operation::Read, Resource::Topic(topic));
+        let link = html! { a href=(format!("topics/{topic}/{index}/{offset}")) { "Open the record" } };
+        html! {
+            @if may_read && request.may_change(Operation::Read, Resource::Group(id)) {
+                (Form::new(request, "skip").get("group/reset", html! {
+                    (hidden("id", id)) (hidden("topic", topic)) (hidden("partition", index))
+                    (hidden("to", "offset")) (hidden("at", offset + 1))
+                    button { "Skip this record" }
+                    (link)
+                }))
+            } @else if may_read { p { (link) } }
         }
     }
 

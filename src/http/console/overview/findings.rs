@@ -6,16 +6,17 @@
 use super::examination::examine;
 use crate::client::admin::{GroupLag, partition_key};
 use crate::console::address::group_address;
-use crate::console::groups;
 use crate::console::html::text::{count, counted, duration, name};
 use crate::console::partition::AnyPartition;
 use crate::console::reports::Reports;
 use crate::console::request::PageRequest;
 use crate::console::topics::takes_dead_letters;
+use crate::console::{brokers, groups};
 use crate::security::Resource;
 use crate::snapshot::Snapshot;
+use crate::tools::diagnosis::group_findings;
 use crate::tools::redrive;
-use crate::types::{Finding, GroupId, Harm, PartitionIndex, TimestampMs, TopicPartition};
+use crate::types::{Finding, GroupId, Harm, OFFSETS_TOPIC, PartitionIndex, TimestampMs, TopicPartition};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -37,7 +38,10 @@ pub(super) fn find(request: &PageRequest, snapshot: &Snapshot, reports: &Reports
     // Each of these leaves out what the viewer may not see.
     findings.extend(check_share_groups(request, reports));
     findings.extend(check_dead_letters(request, snapshot));
-    findings.extend(check_groups(request, snapshot, reports));
+    let troubled = check_progress(request);
+    let mut lagging = check_groups(request, snapshot, reports);
+    lagging.retain(|finding| finding.kind != "group_lag" || troubled.iter().all(|named| named.link != finding.link));
+    findings.extend(troubled.into_iter().chain(lagging));
     // Nothing else can be repaired without a controller.
     findings.sort_by_key(|finding| (finding.harm, finding.kind != "no_controller"));
     findings
@@ -51,7 +55,8 @@ fn check_cluster(request: &PageRequest, snapshot: &Snapshot, reports: &Reports) 
         let problem = format!("Open transactions were not checked: {error}");
         Harm::Notice.finding("unchecked_transactions", problem, "Run `klamm txn hanging`.")
     });
-    let all = assessment.findings().cloned().chain(unchecked);
+    let others = assessment.others.into_iter().map(|other| other.finding);
+    let all = assessment.causes.into_iter().chain(assessment.effects).chain(others).chain(unchecked);
     all.map(|finding| Finding { problem: sentence(&finding.problem), ..finding }).collect()
 }
 
@@ -106,6 +111,12 @@ fn check_dead_letters(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding
     findings.collect()
 }
 
+fn check_progress(request: &PageRequest) -> Vec<Finding> {
+    let coordinators = brokers::coordinators(request, OFFSETS_TOPIC).into_iter().collect();
+    let is_visible = |resource: Resource<'_>| request.may_describe(resource);
+    request.wait(group_findings(&request.admin, coordinators, &is_visible))
+}
+
 fn check_groups(request: &PageRequest, snapshot: &Snapshot, reports: &Reports) -> Vec<Finding> {
     let trend = |id: &GroupId| {
         let coordinator = groups::coordinator(request, id.as_str()).ok()??;
@@ -135,7 +146,7 @@ fn lagging_groups(groups: &[GroupLag], grows: impl Fn(&GroupId) -> Option<bool>,
         );
         let next_step = match group.members {
             0 => "It has no members. Start its consumers, or delete the group if nobody needs it.",
-            _ => "Add consumers, or find the one that is stuck. The group's page names the likely cause.",
+            _ => "The group's page says what is known about the cause.",
         };
         Harm::Delay.finding("group_lag", problem, next_step).at(group_address(group.id.as_str()))
     });

@@ -1,12 +1,13 @@
 //! Builds the report of this broker, for its own console and for those of the others.
 
-use super::report::{Load, Origin, Query, Report, TopicClient, TopicDetails, TopicFigures};
+use super::report::{Load, Query, Report, TopicClient, TopicDetails, TopicFigures, TopicProducer};
 use crate::RunningBroker;
 use crate::history::{History, Sample};
 use crate::metadata::Topic;
 use crate::partition::{HostedTopic, LookupError, Partition};
 use crate::server::api::{Client, Reporter, TopicAccess};
 use crate::types::{BrokerId, PartitionIndex};
+use klamm_services::applications::query::Origin;
 use klamm_services::health::shares;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,8 +73,18 @@ fn add_topics(report: &mut Report, running: &RunningBroker, query: &Query) {
         let sizes = led.map(|(index, replica)| (index, replica.map(Partition::size_bytes))).collect();
         let shortened = services.partitions.size_report().and_then(|size| size.shortened.get(&topic.name).copied());
         let reach_seconds = shortened.map(|shortened| shortened.reach(services.clock.now()).as_secs());
+        let recent =
+            services.broker.iter().flat_map(|broker| broker.producers.of_topic(topic.id, services.clock.now()));
+        let producers = recent.map(|producer| TopicProducer {
+            client_id: producer.client_id,
+            user: producer.user,
+            address: producer.host.to_string(),
+            software: producer.software,
+            written_ms: producer.written_at.0,
+        });
+        let rates = history.topic_rates(&topic.name);
         report.topic =
-            TopicDetails { sizes, rates: history.topic_rates(&topic.name), reach_seconds, clients: Vec::new() };
+            TopicDetails { sizes, rates, reach_seconds, clients: Vec::new(), producers: producers.collect() };
     }
 }
 
@@ -191,7 +202,7 @@ fn topic_clients(clients: &[Arc<Client>], topic: &str) -> Vec<TopicClient> {
             },
             client_id: seen.client_id,
             address: client.peer.to_string(),
-            software: software(client),
+            software: client.software_name(),
             bytes_per_second: seen.bytes_per_second,
         }));
     }
@@ -201,22 +212,12 @@ fn topic_clients(clients: &[Arc<Client>], topic: &str) -> Vec<TopicClient> {
 
 /// The origins that contain `wanted`, with their numbers of connections, the largest first.
 fn origins(clients: &[Arc<Client>], wanted: &str) -> Vec<(Origin, usize)> {
-    let mut connections = BTreeMap::<Origin, usize>::new();
-    for client in clients {
-        let origin = Origin {
-            address: client.host().to_string(),
-            user: client.user().map(str::to_owned),
-            software: software(client),
-            listener: client.listener.clone(),
-        };
-        *connections.entry(origin).or_default() += 1;
-    }
-    let is_wanted = |origin: &Origin| {
-        let mut fields = [&origin.address, &origin.listener].into_iter().chain(&origin.user).chain(&origin.software);
+    let mut origins = crate::server::origins(clients);
+    origins.retain(|(origin, _)| {
+        let optional = [&origin.client_id, &origin.user, &origin.software].into_iter().flatten();
+        let mut fields = [&origin.address, &origin.listener].into_iter().chain(optional);
         wanted.is_empty() || fields.any(|field| field.to_lowercase().contains(wanted))
-    };
-    let mut origins: Vec<_> = connections.into_iter().filter(|(origin, _)| is_wanted(origin)).collect();
-    origins.sort_by_key(|(_, connections)| Reverse(*connections));
+    });
     origins
 }
 
@@ -224,15 +225,10 @@ fn origins(clients: &[Arc<Client>], wanted: &str) -> Vec<(Origin, usize)> {
 fn software_by_address(clients: &[Arc<Client>], addresses: &BTreeSet<String>) -> BTreeMap<String, String> {
     let mut used = BTreeMap::<String, BTreeSet<String>>::new();
     for client in clients {
-        used.entry(client.host().to_string()).or_default().extend(software(client));
+        used.entry(client.host().to_string()).or_default().extend(client.software_name());
     }
     used.retain(|address, names| names.len() == 1 && addresses.contains(address));
     used.into_iter().filter_map(|(address, mut names)| Some((address, names.pop_first()?))).collect()
-}
-
-/// The name and version of a client's software, if it stated them.
-fn software(client: &Client) -> Option<String> {
-    client.software.lock().as_ref().map(|software| format!("{} {}", software.name, software.version))
 }
 
 #[cfg(test)]

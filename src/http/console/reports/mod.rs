@@ -9,4 +9,4 @@ mod local;
 mod report;
 
 pub(super) use gather::Reports;
-pub(super) use report::{Load, Origin, Query, Report, TopicClient, TopicFigures};
+pub(super) use report::{Load, Query, Report, TopicClient, TopicFigures, TopicProducer};

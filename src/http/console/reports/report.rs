@@ -7,6 +7,7 @@
 use crate::client_metrics::ClientReport;
 use crate::history::TopicRates;
 use crate::types::Finding;
+use klamm_services::applications::query::Origin;
 use klamm_services::health::shares::ShareFinding;
 use klamm_services::recovery::query::{Findings, RestartObstacles};
 use serde::{Deserialize, Serialize};
@@ -92,6 +93,7 @@ pub(in crate::console) struct TopicDetails {
     pub reach_seconds: Option<u64>,
     /// The busiest first.
     pub clients: Vec<TopicClient>,
+    pub producers: Vec<TopicProducer>,
 }
 
 /// A connection that used a topic in the last minute.
@@ -116,11 +118,12 @@ pub(in crate::console) struct Load {
     pub fetch_micros: Vec<u64>,
 }
 
-/// What the connections in one row of the page of clients have in common.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(in crate::console) struct Origin {
-    pub address: String,
+/// A client that wrote to a topic in the last day.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::console) struct TopicProducer {
+    pub client_id: String,
     pub user: Option<String>,
+    pub address: String,
     pub software: Option<String>,
-    pub listener: String,
+    pub written_ms: i64,
 }

@@ -10,7 +10,7 @@ use crate::console::html::text::duration;
 use crate::console::html::text::{bytes, count, list, name};
 use crate::console::page::Page;
 use crate::console::partition::AnyPartition;
-use crate::console::reports::{Query, Report, Reports, TopicClient};
+use crate::console::reports::{Query, Report, Reports, TopicClient, TopicProducer};
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
 use crate::history::TopicRates;
@@ -19,7 +19,7 @@ use crate::security::{Operation, Resource};
 use crate::types::TimestampMs;
 use maud::{Markup, html};
 use serde::Serialize;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 #[derive(Serialize)]
@@ -33,6 +33,8 @@ pub(super) struct TopicPage {
     groups: Vec<GroupRow>,
     /// `None` for a viewer who may not describe the cluster.
     clients: Option<Vec<TopicClient>>,
+    /// The same holds for the producers of the last day.
+    producers: Option<Vec<TopicProducer>>,
     partitions: Vec<PartitionRow>,
 }
 
@@ -72,6 +74,7 @@ pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicPage, Http
         ],
         groups,
         clients: request.may_describe(Resource::Cluster).then(|| clients(&reports)),
+        producers: request.may_describe(Resource::Cluster).then(|| producers(&reports)),
         partitions: partitions(request, &topic, &reports),
     })
 }
@@ -80,6 +83,15 @@ pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicPage, Http
 fn clients(reports: &Reports) -> Vec<TopicClient> {
     let mut rows: Vec<TopicClient> = reports.all().flat_map(|report| &report.topic.clients).cloned().collect();
     rows.sort_by_key(|row| std::cmp::Reverse(row.bytes_per_second));
+    rows
+}
+
+/// The latest first, and each once, even if it writes to several brokers.
+fn producers(reports: &Reports) -> Vec<TopicProducer> {
+    let mut rows: Vec<TopicProducer> = reports.all().flat_map(|report| &report.topic.producers).cloned().collect();
+    rows.sort_by_key(|row| std::cmp::Reverse(row.written_ms));
+    let mut seen = HashSet::new();
+    rows.retain(|row| seen.insert((row.client_id.clone(), row.user.clone(), row.address.clone())));
     rows
 }
 
@@ -134,6 +146,7 @@ impl Page for TopicPage {
                 }
             }))
             @if let Some(clients) = &self.clients { (live("clients", render_clients(clients))) }
+            @if let Some(producers) = &self.producers { (live("producers", render_producers(producers))) }
             (live("partitions", self.render_partitions(request)))
         }
     }
@@ -157,6 +170,30 @@ fn render_clients(clients: &[TopicClient]) -> Markup {
                 td { (row.address) }
                 td.name { (row.software.as_deref().unwrap_or("–")) }
                 td.number { (bytes(row.bytes_per_second)) "/s" }
+            } } }))
+            (more)
+        }
+    }
+}
+
+fn render_producers(producers: &[TopicProducer]) -> Markup {
+    const COLUMNS: [Column; 5] = [
+        Column::text("Client ID"),
+        Column::text("User"),
+        Column::text("Address"),
+        Column::text("Software"),
+        Column::text("Last write"),
+    ];
+    let (rows, more) = first(producers);
+    html! {
+        h2 { "Last producers" }
+        @if rows.is_empty() { p.empty { "None in the last day, or since the brokers started." } } @else {
+            (table("Last producers", &COLUMNS, html! { @for row in rows { tr {
+                th scope="row" { (name(&row.client_id)) }
+                td.name { @match &row.user { Some(user) => (name(user)), None => span.note { "anonymous" } } }
+                td { (row.address) }
+                td.name { (row.software.as_deref().unwrap_or("–")) }
+                td { (moment(TimestampMs(row.written_ms), Precision::Minute)) }
             } } }))
             (more)
         }

@@ -101,6 +101,8 @@ extensions! {
     REGISTRY_TAG = 10_060, DescribeLogDirs, "that of its subject", "unreleased";
     /// Records for `_schemas`, if it ends at an offset (`ConditionalAppend`)
     SCHEMA_APPEND_TAG = 10_061, DescribeLogDirs, "ClusterAction", "unreleased";
+    /// Query about the progress of groups, and about connected clients (`applications::query`)
+    APPLICATIONS_TAG = 10_070, DescribeLogDirs, "Describe on the group and its topics; for clients, on the cluster", "unreleased";
 }
 
 #[cfg(test)]

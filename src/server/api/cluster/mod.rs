@@ -2,6 +2,7 @@
 
 pub(super) mod alter_replica_log_dirs;
 pub(super) mod api_versions;
+mod applications;
 pub(super) mod describe_cluster;
 pub(super) mod describe_log_dirs;
 pub(super) mod describe_quorum;

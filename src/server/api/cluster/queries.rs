@@ -1,6 +1,6 @@
 //! Answers the queries of [`extensions`](crate::wire::extensions), which travel in DescribeLogDirs. Both directions are JSON.
 
-use super::schemas;
+use super::{applications, schemas};
 use crate::api::{Call, Services};
 use crate::mirror::query as mirror;
 use crate::runtime::on_blocking_pool;
@@ -8,7 +8,9 @@ use crate::security::{Operation, Resource};
 use crate::tier::{Tier, query as tier};
 use crate::types::Finding;
 use crate::wire::ErrorCode;
-use crate::wire::extensions::{MIRROR_TAG, RECOVERY_TAG, REGISTRY_TAG, REPORT_TAG, SCHEMA_APPEND_TAG, TIER_TAG};
+use crate::wire::extensions::{
+    APPLICATIONS_TAG, MIRROR_TAG, RECOVERY_TAG, REGISTRY_TAG, REPORT_TAG, SCHEMA_APPEND_TAG, TIER_TAG,
+};
 use crate::wire::messages::DescribeLogDirsResponse;
 use bytes::Bytes;
 use klamm_services::health::shares;
@@ -32,6 +34,8 @@ pub(super) async fn answer(
         (TIER_TAG, Box::pin(describe_bucket(bucket, call, query)).await)
     } else if let Some(query) = fields.get(&RECOVERY_TAG) {
         (RECOVERY_TAG, Box::pin(recover(services, call, query)).await)
+    } else if let Some(query) = fields.get(&APPLICATIONS_TAG) {
+        (APPLICATIONS_TAG, Box::pin(applications::answer(services, call, query)).await)
     } else if let Some(query) = fields.get(&REGISTRY_TAG) {
         let Some(registry) = services.registry.get().and_then(Weak::upgrade) else { return Some(response) };
         (REGISTRY_TAG, schemas::call(registry, call, query).await)

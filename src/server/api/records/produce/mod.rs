@@ -128,6 +128,10 @@ fn handle_run(
     for (at, request) in requests.iter().enumerate() {
         let batches = &run.batches[request.batches.clone()];
         let leaders = name_leaders(services, request.call, &mut partitions, batches);
+        for checked in batches.iter().filter(|checked| partitions[checked.at].answer.error_code == 0) {
+            let Call { client, client_id, .. } = *request.call;
+            services.producers.record(checked.partition.topic_id(), client, client_id, run.now);
+        }
         let partitions = &partitions[request.partitions.clone()];
         partitions.iter().for_each(|partition| services.failures.record(ApiKey::Produce, partition.answer.error_code));
         if request.acks == 0 {

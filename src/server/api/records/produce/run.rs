@@ -18,8 +18,9 @@ use crate::config::{CompressedBatches, LogConfig};
 use crate::coordinator::transaction::TransactionError;
 use crate::partition::{Acks, HostedTopic, HostedTopics, LeaderBatch, Partition, TransactionRole};
 use crate::record::{self, BatchInfo, Compression, InvalidBatch, Rules, Strictness};
+use crate::refusals::Cause;
 use crate::runtime::logging::debug;
-use crate::security::Operation;
+use crate::security::{Operation, Resource};
 use crate::types::{PartitionIndex, TimestampMs};
 use crate::wire::produce::{self, Explanation, PartitionResponse};
 use crate::wire::{ErrorCode, TopicRef};
@@ -54,7 +55,7 @@ pub(super) struct Run<'a> {
     pub(super) call: &'a Call<'a>,
     pub(super) transactional_id: Option<&'a str>,
     hosted: &'a HostedTopics,
-    now: TimestampMs,
+    pub(super) now: TimestampMs,
     allowance: Allowance,
     /// The topic of the last batch. Batches of one topic are usually adjacent.
     topic: Option<(TopicRef<'a>, Result<&'a HostedTopic, ErrorCode>)>,
@@ -265,6 +266,10 @@ impl<'a> Run<'a> {
         }
         if let Some(target) = self.target.as_ref().filter(|target| target.index == data.index) {
             count_rejected(target.partition, code, data.records);
+            if let Some((cause, detail)) = answer.explanation.as_deref().and_then(|why| classify(code, why)) {
+                let topic = target.partition.topic_partition().topic.as_str();
+                self.call.record_refusal(Resource::Topic(topic), cause, detail);
+            }
         }
         data.answer = answer;
     }
@@ -388,6 +393,24 @@ impl<'a> Run<'a> {
         }
         (self.appended, self.copied_bytes) = (self.batches.len(), 0);
     }
+}
+
+/// The cause and the details of a rejection that the producer cannot overcome by a retry.
+fn classify(code: i16, explanation: &Explanation) -> Option<(Cause, &str)> {
+    let of_record = explanation.record_errors.iter().find_map(|(_, message)| message.as_deref());
+    let detail = of_record.or(explanation.message.as_deref())?;
+    let cause = match ErrorCode::try_from_code(code)? {
+        ErrorCode::MessageTooLarge => Cause::TooLarge,
+        ErrorCode::RecordListTooLarge => Cause::LargerThanSegment,
+        // Kafka has no code of its own for this.
+        ErrorCode::InvalidRecord if detail.contains("without key") => Cause::MissingKey,
+        ErrorCode::InvalidTimestamp => Cause::InvalidTimestamp,
+        ErrorCode::InvalidRecord | ErrorCode::CorruptMessage | ErrorCode::UnsupportedCompressionType => {
+            Cause::InvalidBatch
+        }
+        _ => return None,
+    };
+    Some((cause, detail))
 }
 
 /// Rejects codecs that the version of the request does not allow.

@@ -1,0 +1,224 @@
+//! What has lately happened in groups and is not in their log: why members left, and where the first commits were.
+//!
+//! Invariants:
+//! * the memory is bounded: each list drops its oldest entry, and has hashes instead of long names where it can;
+//! * no other lock is taken under its lock.
+
+use super::modern::HeartbeatAction;
+use crate::types::text::duration;
+use crate::types::{GroupId, MemberId, Offset, QUOTED_BYTES_MAX, TopicPartition, shortened};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, VecDeque};
+use std::hash::{BuildHasher, RandomState};
+use std::time::Duration;
+use tokio::time::Instant;
+
+const ENTRIES_MAX: usize = 4096;
+/// Several rounds of a member that exceeds the default of `max.poll.interval.ms`.
+const WINDOW: Duration = Duration::from_secs(30 * 60);
+/// With fewer rounds in the window, a group does not rebalance again and again.
+const ROUNDS_MIN: usize = 3;
+/// The loop is over if there was no round for this long.
+const QUIET: Duration = Duration::from_secs(10 * 60);
+const FIRST_COMMITS_KEPT: Duration = Duration::from_secs(24 * 3600);
+
+/// Why a member is no longer in its group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Departure {
+    /// It has left, perhaps with a reason (KIP-800).
+    Left(Option<String>),
+    SessionTimeout,
+    /// It has not done its part of a rebalance in time.
+    RebalanceTimeout,
+}
+
+/// A group that keeps losing members which then join again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RebalanceLoop {
+    /// How often that has happened.
+    pub rounds: usize,
+    /// The time since the first round.
+    pub time: Duration,
+    /// The client id of the last member that was lost.
+    pub client_id: String,
+    /// What it did, as the rest of a sentence.
+    pub reason: String,
+}
+
+/// The first commit of a group in a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FirstCommit {
+    pub offset: Offset,
+    /// The records before it if it was at the end, and otherwise 0; `None` if this broker has no replica in sync.
+    pub records: Option<i64>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct History {
+    hasher: RandomState,
+    recent: Mutex<Recent>,
+}
+
+#[derive(Debug, Default)]
+struct Recent {
+    joins: Entries<Join>,
+    rounds: Entries<Round>,
+    first_commits: Entries<(TopicPartition, FirstCommit)>,
+}
+
+/// The hash of a group, a time, and what happened then. The oldest comes first.
+type Entries<T> = VecDeque<(u64, Instant, T)>;
+
+#[derive(Debug)]
+struct Join {
+    member: u64,
+    client_id: Box<str>,
+    /// The member's `max.poll.interval.ms`.
+    rebalance_timeout: Duration,
+}
+
+#[derive(Debug)]
+struct Round {
+    group: GroupId,
+    client_id: Box<str>,
+    reason: String,
+}
+
+impl History {
+    pub(crate) fn record_join(&self, group: &GroupId, member: &MemberId, client_id: &str, rebalance_timeout: Duration) {
+        let client_id = shortened(client_id, QUOTED_BYTES_MAX).into();
+        let join = Join { member: self.hasher.hash_one(member), client_id, rebalance_timeout };
+        push(&mut self.recent.lock().joins, self.hasher.hash_one(group), join);
+    }
+
+    /// Counts a round, unless the member has just stopped, as in a deployment or at the end of a job.
+    pub(crate) fn record_departure(&self, id: &GroupId, member: &MemberId, departure: &Departure) {
+        let (group, member) = (self.hasher.hash_one(id), self.hasher.hash_one(member));
+        let Recent { joins, rounds, .. } = &mut *self.recent.lock();
+        let Some((joined_at, join)) = within(joins, group, WINDOW).rfind(|(_, join)| join.member == member) else {
+            return;
+        };
+        // Members that were lost together cause one round.
+        if within(rounds, group, WINDOW).next_back().is_some_and(|(at, _)| at > joined_at) {
+            return;
+        }
+        if let Some(reason) = explain(departure, joined_at.elapsed(), join.rebalance_timeout) {
+            push(rounds, group, Round { group: id.clone(), client_id: join.client_id.clone(), reason });
+        }
+    }
+
+    /// Records a member of the newer protocols that joins or leaves. One that joins states its rebalance timeout.
+    pub(crate) fn record_heartbeat(
+        &self,
+        group: &GroupId,
+        member: &MemberId,
+        action: HeartbeatAction,
+        (client_id, rebalance_timeout): (&str, Option<Duration>),
+    ) {
+        match action {
+            HeartbeatAction::Join => self.record_join(group, member, client_id, rebalance_timeout.unwrap_or_default()),
+            HeartbeatAction::Leave => self.record_departure(group, member, &Departure::Left(None)),
+            HeartbeatAction::Stay(_) | HeartbeatAction::LeaveForNow => {}
+        }
+    }
+
+    pub(crate) fn record_first_commit(&self, group: &GroupId, partition: TopicPartition, commit: FirstCommit) {
+        push(&mut self.recent.lock().first_commits, self.hasher.hash_one(group), (partition, commit));
+    }
+
+    pub(crate) fn rebalance_loop(&self, group: &GroupId) -> Option<RebalanceLoop> {
+        let recent = self.recent.lock();
+        let rounds = Vec::from_iter(within(&recent.rounds, self.hasher.hash_one(group), WINDOW));
+        let (at, last) = rounds.last()?;
+        (rounds.len() >= ROUNDS_MIN && at.elapsed() < QUIET).then(|| RebalanceLoop {
+            rounds: rounds.len(),
+            time: rounds[0].0.elapsed(),
+            client_id: last.client_id.to_string(),
+            reason: last.reason.clone(),
+        })
+    }
+
+    pub(crate) fn looping_groups(&self) -> Vec<GroupId> {
+        let mut rounds = BTreeMap::<GroupId, usize>::new();
+        for (_, _, round) in self.recent.lock().rounds.iter().filter(|(_, at, _)| at.elapsed() < WINDOW) {
+            *rounds.entry(round.group.clone()).or_default() += 1;
+        }
+        rounds.retain(|group, rounds| *rounds >= ROUNDS_MIN && self.rebalance_loop(group).is_some());
+        rounds.into_keys().collect()
+    }
+
+    /// A commit that was refused is replaced by the next one.
+    pub(crate) fn first_commits(&self, group: &GroupId) -> BTreeMap<TopicPartition, FirstCommit> {
+        let recent = self.recent.lock();
+        let commits = within(&recent.first_commits, self.hasher.hash_one(group), FIRST_COMMITS_KEPT);
+        commits.map(|(_, commit)| commit.clone()).collect()
+    }
+}
+
+/// `None` if nothing points to a fault.
+fn explain(departure: &Departure, stay: Duration, rebalance_timeout: Duration) -> Option<String> {
+    let limit = format!("max.poll.interval.ms ({})", duration(rebalance_timeout));
+    Some(match departure {
+        Departure::Left(Some(reason)) if reason.contains("poll") => format!("left, because it exceeded {limit}"),
+        // A client starts that timer a moment before its join is complete.
+        Departure::Left(None) if stay >= rebalance_timeout.mul_f32(0.9) => {
+            format!("left without a reason, as clients do that exceed {limit}")
+        }
+        Departure::Left(_) => return None,
+        Departure::SessionTimeout => "sent no heartbeat within session.timeout.ms, as after a crash".into(),
+        Departure::RebalanceTimeout => format!("did not take part in a rebalance within {limit}"),
+    })
+}
+
+fn within<T>(entries: &Entries<T>, group: u64, time: Duration) -> impl DoubleEndedIterator<Item = (Instant, &T)> {
+    let recent = entries.iter().filter(move |(own, at, _)| *own == group && at.elapsed() < time);
+    recent.map(|(_, at, entry)| (*at, entry))
+}
+
+fn push<T>(entries: &mut Entries<T>, group: u64, entry: T) {
+    if entries.len() == ENTRIES_MAX {
+        entries.pop_front();
+    }
+    entries.push_back((group, Instant::now(), entry));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::time::advance;
+
+    const MINUTE: Duration = Duration::from_secs(60);
+
+    /// The loop after these rounds, in each of which three members join and depart together.
+    async fn after(rounds: usize, stay: Duration, departure: Departure) -> Option<RebalanceLoop> {
+        let (history, group) = (History::default(), GroupId::from("g"));
+        for round in 0..rounds {
+            let members = ["a", "b", "c"].map(|name| MemberId::from(format!("{name}{round}").as_str()));
+            members.iter().for_each(|member| history.record_join(&group, member, "app", 5 * MINUTE));
+            advance(stay).await;
+            members.iter().for_each(|member| history.record_departure(&group, member, &departure));
+        }
+        let found = history.rebalance_loop(&group);
+        advance(QUIET).await;
+        assert_eq!(history.rebalance_loop(&group), None);
+        found
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn three_rounds_are_a_loop() {
+        let said = Departure::Left(Some("consumer poll timeout has expired.".into()));
+        for departure in [said, Departure::Left(None), Departure::RebalanceTimeout] {
+            assert_eq!(after(2, 5 * MINUTE, departure.clone()).await, None);
+            let found = after(3, 5 * MINUTE, departure).await.unwrap();
+            assert!(found.rounds == 3 && found.reason.ends_with("max.poll.interval.ms (5 min)"), "{found:?}");
+        }
+        assert!(after(3, MINUTE, Departure::SessionTimeout).await.unwrap().reason.contains("session.timeout.ms"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn jobs_and_deployments_are_no_loop() {
+        assert_eq!(after(9, MINUTE, Departure::Left(None)).await, None);
+        assert_eq!(after(9, 6 * MINUTE, Departure::Left(Some("the consumer is being closed".into()))).await, None);
+        assert_eq!(after(9, WINDOW, Departure::Left(None)).await, None);
+    }
+}

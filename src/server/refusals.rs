@@ -1,0 +1,247 @@
+//! The batches and requests that were refused in the last hour, for the log and the findings. Many clients drop such an error in silence.
+//!
+//! Invariants:
+//! * memory and the rate of log lines are bounded, whatever clients send;
+//! * a refusal that repeats allocates nothing here, except for its log line once a minute.
+
+use crate::runtime::logging::warn;
+use crate::security::{Operation, Principal, Resource};
+use crate::types::text::{argument, count, duration, name, quoted};
+use crate::types::{Finding, Harm, QUOTED_BYTES_MAX, shortened};
+use parking_lot::Mutex;
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::hash::BuildHasher;
+use std::mem::discriminant;
+use std::net::IpAddr;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const ENTRIES_MAX: usize = 256;
+/// How long a refusal is a finding after its last occurrence.
+const KEPT: Duration = Duration::from_secs(3600);
+/// The time between two log lines about the same refusal.
+const SILENCE: Duration = Duration::from_secs(60);
+/// The log lines about all refusals in that time.
+const LINES_MAX: usize = 30;
+const NAMED_MAX: usize = 5;
+
+/// Why the broker has refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    TooLarge,
+    LargerThanSegment,
+    MissingKey,
+    InvalidTimestamp,
+    InvalidBatch,
+    MissingPermission(Operation),
+}
+
+/// One refusal.
+pub(crate) struct Refusal<'a> {
+    pub(crate) resource: Resource<'a>,
+    pub(crate) cause: Cause,
+    pub(crate) detail: &'a str,
+    pub(crate) client_id: &'a str,
+    pub(crate) principal: &'a Principal,
+    pub(crate) host: IpAddr,
+}
+
+/// The recent refusals of a node.
+#[derive(Debug, Default)]
+pub struct Refusals(Mutex<Recent>);
+
+#[derive(Debug, Default)]
+struct Recent {
+    /// By the hash of resource, cause and client.
+    entries: HashMap<u64, Entry>,
+    /// When the current period began, and its log lines so far.
+    lines: Option<(Instant, usize)>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    /// Without the number and time of the refusals.
+    finding: Finding,
+    count: u64,
+    last_at: Instant,
+    logged_at: Option<Instant>,
+}
+
+impl Refusals {
+    pub(crate) fn record(&self, refusal: &Refusal<'_>) {
+        if let Some(count) = self.count(refusal, Instant::now()) {
+            refusal.log(count);
+        }
+    }
+
+    /// Returns how often this has been refused, if that is to be logged now.
+    fn count(&self, refusal: &Refusal<'_>, now: Instant) -> Option<u64> {
+        let Recent { entries, lines } = &mut *self.0.lock();
+        let operation = if let Cause::MissingPermission(operation) = refusal.cause { operation.code() } else { 0 };
+        let cause = (discriminant(&refusal.cause), operation);
+        let key = entries.hasher().hash_one((refusal.named(), cause, refusal.client_id, refusal.principal));
+        if entries.len() == ENTRIES_MAX && !entries.contains_key(&key) {
+            let oldest = *entries.iter().min_by_key(|(_, entry)| entry.last_at)?.0;
+            entries.remove(&oldest);
+        }
+        let new = || Entry { finding: refusal.finding(), count: 0, last_at: now, logged_at: None };
+        let entry = entries.entry(key).or_insert_with(new);
+        if now - entry.last_at >= KEPT {
+            *entry = new();
+        }
+        entry.count += 1;
+        entry.last_at = now;
+        lines.take_if(|(since, _)| now - *since >= SILENCE);
+        let (_, logged) = lines.get_or_insert((now, 0));
+        if *logged == LINES_MAX || entry.logged_at.is_some_and(|at| now - at < SILENCE) {
+            return None;
+        }
+        *logged += 1;
+        entry.logged_at = Some(now);
+        Some(entry.count)
+    }
+
+    /// The latest first.
+    pub(crate) fn findings(&self) -> Vec<Finding> {
+        let recent = self.0.lock();
+        let mut entries = Vec::from_iter(recent.entries.values().filter(|entry| entry.last_at.elapsed() < KEPT));
+        entries.sort_by_key(|entry| Reverse(entry.last_at));
+        let named = entries.iter().take(NAMED_MAX).map(|Entry { finding, count: times, last_at, .. }| {
+            let age = duration(last_at.elapsed());
+            let when =
+                if *times == 1 { format!("{age} ago") } else { format!("{} times, last {age} ago", count(*times)) };
+            Finding { problem: format!("{} ({when}).", finding.problem), ..finding.clone() }
+        });
+        let mut findings = Vec::from_iter(named);
+        if let more @ 1.. = entries.len().saturating_sub(NAMED_MAX) {
+            let problem = format!("Further refusals in the last hour: {more}.");
+            findings.push(Harm::Notice.finding("more_refusals", problem, "See the broker's log."));
+        }
+        findings
+    }
+}
+
+impl Refusal<'_> {
+    /// The option of `klamm acl create` for the type of the resource, and its name.
+    fn named(&self) -> (&'static str, &str) {
+        let (option, name) = match self.resource {
+            Resource::Topic(name) => ("topic", name),
+            Resource::Group(name) => ("group", name),
+            Resource::TransactionalId(name) => ("transactional-id", name),
+            Resource::Cluster => ("cluster", ""),
+        };
+        (option, short(name))
+    }
+
+    fn log(&self, count: u64) {
+        let (option, name) = self.named();
+        let topic = Some(name).filter(|_| option == "topic");
+        let resource = topic.is_none().then(|| self.resource_name());
+        let (client_id, principal) = (short(self.client_id), self.principal.to_string());
+        let (host, reason, remedy) = (self.host, self.reason(), self.remedy());
+        warn!(topic, resource, client_id, principal, %host, reason, remedy, count, "refused a request");
+    }
+
+    fn finding(&self) -> Finding {
+        let client = format!(
+            "client {} ({} at {})",
+            name(short(self.client_id)),
+            name(short(&self.principal.to_string())),
+            self.host
+        );
+        let (resource, reason) = (self.resource_name(), self.reason());
+        if let Cause::MissingPermission(_) = self.cause {
+            let problem = format!("Access to {resource} was denied to {client}: {reason}");
+            return Harm::Notice.finding("missing_permission", problem, name(&self.remedy())).at("acls");
+        }
+        let problem = format!("Records for {resource} from {client} were refused: {reason}");
+        Harm::Risk.finding("refused_records", problem, self.remedy()).at(format!("topics/{}", self.named().1))
+    }
+
+    fn resource_name(&self) -> String {
+        match self.named() {
+            ("cluster", _) => "the cluster".into(),
+            (option, resource) => format!("{} {}", option.replace('-', " "), name(resource)),
+        }
+    }
+
+    fn reason(&self) -> String {
+        let detail = name(short(self.detail).trim_end_matches('.'));
+        match self.cause {
+            Cause::TooLarge | Cause::LargerThanSegment => format!("a batch is too large. {detail}"),
+            Cause::MissingKey => "the topic is compacted, and a record has no key".into(),
+            Cause::InvalidTimestamp | Cause::InvalidBatch => format!("a batch is invalid. {detail}"),
+            Cause::MissingPermission(operation) => format!("it lacks the permission {operation:?}"),
+        }
+    }
+
+    fn remedy(&self) -> String {
+        let (option, resource) = self.named();
+        let raise = |setting: &str| {
+            format!("Send smaller records, or run `klamm topic alter {} {setting}=SIZE`.", argument(resource))
+        };
+        match self.cause {
+            Cause::TooLarge => raise("max.message.bytes"),
+            Cause::LargerThanSegment => raise("segment.bytes"),
+            Cause::MissingKey => "Give each record a key, or change the topic's cleanup.policy.".into(),
+            Cause::InvalidTimestamp => "Correct the producer's timestamps, or raise the topic's \
+                                        message.timestamp.before.max.ms or message.timestamp.after.max.ms."
+                .into(),
+            Cause::InvalidBatch => "Update the producer's library, or choose another compression.type there.".into(),
+            Cause::MissingPermission(operation) => {
+                let user = quoted(short(self.principal.name()));
+                let value =
+                    if self.resource == Resource::Cluster { String::new() } else { format!("={}", quoted(resource)) };
+                let hint =
+                    if operation == Operation::Describe { " A producer needs Write, and a consumer Read." } else { "" };
+                format!(
+                    "To allow it, run `klamm acl create --user={user} --operation={} --{option}{value}`.{hint}",
+                    option_value(operation)
+                )
+            }
+        }
+    }
+}
+
+/// An operation as `klamm acl` writes it: `idempotent-write`.
+fn option_value(operation: Operation) -> String {
+    let words = format!("{operation:?}").replace("Write", "-write").replace("Configs", "-configs");
+    words.trim_start_matches('-').to_lowercase()
+}
+
+fn short(text: &str) -> &str {
+    shortened(text, QUOTED_BYTES_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn count(refusals: &Refusals, topic: &str) -> Option<u64> {
+        let (principal, host) = (&Principal::user("ada"), IpAddr::from([127, 0, 0, 1]));
+        let (resource, cause) = (Resource::Topic(topic), Cause::MissingKey);
+        refusals.count(&Refusal { resource, cause, detail: "", client_id: "app", principal, host }, Instant::now())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refusal_is_logged_once_a_minute_and_is_a_finding_for_an_hour() {
+        let refusals = Refusals::default();
+        assert_eq!([count(&refusals, "t"), count(&refusals, "t")], [Some(1), None]);
+        tokio::time::advance(SILENCE).await;
+        assert_eq!(count(&refusals, "t"), Some(3));
+        let problem = &refusals.findings()[0].problem;
+        assert!(problem.starts_with("Records for topic t from client app (User:ada at 127.0.0.1)"), "{problem}");
+        assert!(problem.contains("3 times"), "{problem}");
+        tokio::time::advance(KEPT).await;
+        assert_eq!(refusals.findings(), []);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_of_names_is_bounded_in_memory_lines_and_findings() {
+        let refusals = Refusals::default();
+        assert_eq!((0..1000).filter_map(|topic| count(&refusals, &topic.to_string())).count(), LINES_MAX);
+        assert_eq!(refusals.0.lock().entries.len(), ENTRIES_MAX);
+        assert_eq!(refusals.findings().len(), NAMED_MAX + 1);
+    }
+}

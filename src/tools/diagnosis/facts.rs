@@ -1,0 +1,97 @@
+//! The input of a diagnosis, and the requests that gather it.
+
+use crate::client::admin::{Admin, Group, GroupLag, partition_key};
+use crate::client::security::Resource;
+use crate::client::{Destination, Isolation, OffsetSpec, Partition};
+use crate::types::{GroupKind, Offset};
+use kafka_protocol::messages::MetadataRequest;
+use klamm_services::applications::query::{GroupReport, Next, Query};
+use std::collections::{BTreeMap, HashMap};
+
+/// Whether the reader of a diagnosis may describe a resource.
+pub type IsVisible<'a> = &'a dyn Fn(Resource<'_>) -> bool;
+
+/// What is known about a group. What is unknown is empty.
+pub struct Facts<'a> {
+    pub group: &'a Group,
+    /// Only the partitions that the reader may see. The diagnosis names no other.
+    pub lag: &'a GroupLag,
+    pub report: GroupReport,
+    /// The first offsets of partitions with a commit.
+    pub starts: HashMap<Partition, i64>,
+    /// By producer id.
+    pub transactional_ids: HashMap<i64, String>,
+    /// The number of partitions of each topic, if the group may read an empty one.
+    pub topics: BTreeMap<String, usize>,
+    /// The lag a few minutes ago.
+    pub earlier_lag: Option<i64>,
+    /// What the metrics of the members say about the lag, in whole sentences.
+    pub client_report: Option<String>,
+}
+
+impl<'a> Facts<'a> {
+    /// Only what the description and the lag contain.
+    pub fn new(group: &'a Group, lag: &'a GroupLag) -> Facts<'a> {
+        Facts {
+            group,
+            lag,
+            report: GroupReport::default(),
+            starts: HashMap::new(),
+            transactional_ids: HashMap::new(),
+            topics: BTreeMap::new(),
+            earlier_lag: None,
+            client_report: None,
+        }
+    }
+
+    /// Adds what the brokers know. A request that fails leaves its facts unknown.
+    pub async fn gather(admin: &Admin, group: &'a Group, lag: &'a GroupLag, is_visible: IsVisible<'_>) -> Facts<'a> {
+        let mut facts = Facts::new(group, lag);
+        if group.kind == GroupKind::Share {
+            return facts;
+        }
+        facts.report = report(admin, group.id.as_str()).await.unwrap_or_default();
+        facts.starts = facts.find_starts(admin).await;
+        if facts.report.stalls.iter().any(|stall| matches!(stall.next, Next::Transaction { .. })) {
+            let mut open = admin.coordinated_transactions().await.found;
+            open.retain(|one| is_visible(Resource::TransactionalId(one.id.as_str())));
+            facts.transactional_ids.extend(open.into_iter().map(|one| (one.producer_id.0, one.id.to_string())));
+        }
+        let mut by_topic = lag.partitions.chunk_by(|one, next| one.partition.topic == next.partition.topic);
+        if by_topic.any(|partitions| partitions.iter().all(|lag| lag.end == Some(Offset::ZERO))) {
+            facts.topics = topics(admin).await;
+            facts.topics.retain(|topic, _| is_visible(Resource::Topic(topic)));
+        }
+        facts
+    }
+
+    async fn find_starts(&self, admin: &Admin) -> HashMap<Partition, i64> {
+        let mut starts = HashMap::new();
+        let mut unknown = Vec::new();
+        let needs_all = self.report.first_commits.iter().any(|commit| commit.records.is_none());
+        for lag in self.lag.partitions.iter().filter(|lag| lag.committed.is_some() && lag.end.is_some()) {
+            match lag.start {
+                Some(start) => drop(starts.insert(partition_key(&lag.partition), start.0)),
+                None if needs_all || lag.unread().is_some() => {
+                    unknown.push((partition_key(&lag.partition), OffsetSpec::Start))
+                }
+                None => {}
+            }
+        }
+        if !unknown.is_empty() {
+            starts.extend(admin.offsets(unknown, Isolation::ReadUncommitted).await.unwrap_or_default());
+        }
+        starts
+    }
+}
+
+async fn report(admin: &Admin, id: &str) -> Option<GroupReport> {
+    let coordinator = admin.router().find(Destination::Group(id)).await.ok()?;
+    Query::Group(id.into()).ask(admin, coordinator).await.ok()?
+}
+
+async fn topics(admin: &Admin) -> BTreeMap<String, usize> {
+    let all = |version| MetadataRequest::default().with_topics((version == 0).then(Vec::new));
+    let topics = admin.router().ask(Destination::AnyBroker, all).await.map(|found| found.topics).unwrap_or_default();
+    topics.into_iter().filter_map(|topic| Some((topic.name?.to_string(), topic.partitions.len()))).collect()
+}

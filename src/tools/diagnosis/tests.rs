@@ -1,0 +1,54 @@
+//! The limits of the diagnosis. `tests/interop/applications` has each fault with a real client.
+
+use super::*;
+use crate::client::admin::{Group, GroupLag, Member, PartitionLag};
+use crate::types::{GroupKind, Offset, PartitionIndex, TopicName, TopicPartition};
+use klamm_services::applications::query::{FirstCommit, Next, Stall};
+
+/// The diagnosis of a group whose member has partition `t-0`, which ends at offset 5.
+fn diagnosis(id: &str, committed: i64, add: impl FnOnce(&mut Facts<'_>)) -> Vec<Remark> {
+    let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex(0) };
+    let (client_id, address, partitions) = ("app".into(), String::new(), vec![partition.clone()]);
+    let members = vec![Member { id: "m".into(), instance_id: None, client_id, address, partitions }];
+    let (kind, state) = (GroupKind::Classic, "Stable".to_owned());
+    let partitions =
+        vec![PartitionLag { end: Some(Offset(5)), ..PartitionLag::new(partition, Some(Offset(committed))) }];
+    let lag = GroupLag { id: id.into(), kind, state: state.clone(), members: 1, partitions };
+    let (assignor, tasks, topics) = (String::new(), Vec::new(), Vec::new());
+    let group = Group { id: id.into(), kind, state, assignor, members, tasks, topics, obstacle: None };
+    let mut facts = Facts::new(&group, &lag);
+    add(&mut facts);
+    diagnose(&facts)
+}
+
+fn stall(topic: &str, for_ms: u64) -> Stall {
+    Stall { partition: (topic.into(), 0), committed: 2, for_ms, next: Next::Record(3) }
+}
+
+#[test]
+fn a_group_is_stuck_after_a_minute_at_its_current_offset_in_a_visible_topic() {
+    let weight = |committed, stall| diagnosis("g", committed, |facts| facts.report.stalls.push(stall))[0].weight;
+    assert_eq!(weight(2, stall("t", 60_000)), Weight::Alarm("group_stuck"));
+    assert_eq!(weight(2, stall("t", 59_999)), Weight::Summary);
+    assert_eq!(weight(3, stall("t", 60_000)), Weight::Summary);
+    assert_eq!(weight(2, stall("hidden", 60_000)), Weight::Summary);
+}
+
+#[test]
+fn the_command_skips_the_record_behind_a_marker_and_quotes_the_group() {
+    let stuck = diagnosis("-a $(b)", 2, |facts| facts.report.stalls.push(stall("t", 60_000))).remove(0);
+    assert!(stuck.advice.ends_with("`klamm group seek --topic=t:0 --to 4 -- '-a $(b)'`."), "{stuck:?}");
+}
+
+#[test]
+fn without_a_replica_at_the_coordinator_a_first_commit_counts_only_if_it_is_still_the_end() {
+    let facts = |offset| {
+        let remarks = diagnosis("g", 5, |facts| {
+            facts.report.first_commits.push(FirstCommit { partition: ("t".into(), 0), offset, records: None });
+            facts.starts.insert(("t".into(), 0), 1);
+        });
+        Vec::from_iter(remarks.into_iter().map(|remark| remark.fact))
+    };
+    assert_eq!(facts(5), ["has no lag", "made its first commit at the end of t, after 4 records"]);
+    assert_eq!(facts(4), ["has no lag"]);
+}

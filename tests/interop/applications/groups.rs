@@ -1,0 +1,183 @@
+//! Each diagnosis of a group, and the healthy groups that must not get one.
+
+use super::Stage;
+use crate::support::wait_until;
+use serde_json::json;
+
+const NONE: [&str; 0] = [];
+
+/// The commands between backticks.
+fn commands(text: &str) -> Vec<&str> {
+    text.split('`').skip(1).step_by(2).collect()
+}
+
+#[test]
+fn a_stuck_group_is_named_with_its_record_and_the_commands_that_show_and_skip_it() {
+    for protocol in ["classic", "consumer"] {
+        let mut stage = Stage::start("printf '1\\n2\\npoison\\n4\\n5\\n' | klamm produce refunds");
+        stage.play(json!(["join", "app", "g", "refunds", {"group.protocol": protocol}]));
+        stage.play(json!(["read", "app", 2]));
+        stage.pass("g", 59);
+        assert_eq!(stage.diagnosis("g"), "The group has not advanced in refunds-0 for 59 s.");
+        assert_eq!(stage.alarms(), NONE);
+        stage.pass("g", 1);
+        let diagnosis = stage.expect("g", "is stuck: it has not advanced past offset 2 of refunds-0 for 60 s");
+        assert_eq!(stage.alarms(), ["group_stuck"]);
+        assert!(stage.shell.output("klamm lag 2>&1").contains("group g is stuck"));
+
+        let [show, skip] = commands(&diagnosis)[..] else { panic!("{diagnosis}") };
+        assert_eq!(stage.shell.output(show), "poison\n");
+        stage.shell.fails(&format!("{skip} --yes"), 1, "a reset fails until they have stopped");
+        stage.play(json!(["close", "app"]));
+        stage.shell.output(&format!("{skip} --yes"));
+        assert_eq!(stage.shell.json("klamm lag g")[0]["committed"], 3);
+        stage.shell.output("klamm group seek g --to +1 --yes");
+        assert_eq!(stage.shell.json("klamm lag g")[0]["committed"], 4);
+        assert_eq!(stage.alarms(), NONE);
+    }
+}
+
+#[test]
+fn the_button_skips_one_record_of_one_partition_after_a_preview() {
+    let mut stage =
+        Stage::start("klamm topic create t -p 2; seq 5 | klamm produce t -p 1; klamm group seek g -t t:0 --to 0 -y");
+    stage.play(json!(["join", "app", "g", "t", {}]));
+    stage.play(json!(["read", "app", 2]));
+    stage.pass("g", 60);
+    let page = stage.console.get("/group?id=g").1;
+    let form = page[..page.find("Skip this record").unwrap()].rsplit("<form").next().unwrap();
+    let fields = form.split("name=\"").skip(1).map(|field| {
+        let parts = Vec::from_iter(field.split('"'));
+        format!("{}={}", parts[0], parts[2])
+    });
+    let preview = format!("/group/reset?{}", Vec::from_iter(fields).join("&"));
+    assert_eq!(stage.console.json(&preview)["offsets"], json!([{"topic": "t", "partition": 1, "from": 2, "to": 3}]));
+    assert!(stage.console.get(&preview).1.contains("Stop its consumers first"));
+}
+
+#[test]
+fn a_consumer_that_restarts_at_the_same_record_stays_stuck() {
+    let mut stage = Stage::start("seq 5 | klamm produce t; klamm group seek g -t t --to 2 -y");
+    for _ in 0..3 {
+        stage.play(json!(["join", "app", "g", "t", {}]));
+        stage.pass("g", 10);
+        stage.play(json!(["close", "app"]));
+        stage.pass("g", 10);
+    }
+    stage.play(json!(["join", "app", "g", "t", {}]));
+    stage.expect("g", "is stuck");
+}
+
+#[test]
+fn a_group_that_advances_every_30_seconds_raises_nothing() {
+    let mut stage = Stage::start("seq 100 | klamm produce t");
+    stage.play(json!(["join", "app", "g", "t", {}]));
+    for _ in 0..5 {
+        stage.play(json!(["read", "app", 1]));
+        stage.pass("g", 30);
+        assert_eq!(stage.alarms(), NONE);
+    }
+    assert_eq!(stage.shell.run("klamm lag g").errors, "");
+}
+
+#[test]
+fn a_nightly_job_raises_nothing() {
+    let mut stage = Stage::start("seq 9 | klamm produce t; klamm group seek g -t t --to 0 -y");
+    for pause_seconds in [24 * 3600, 300, 0] {
+        stage.play(json!(["join", "job", "g", "t", {}]));
+        stage.pass("g", 5);
+        assert_eq!(stage.alarms(), NONE);
+        stage.play(json!(["read", "job", 2]));
+        stage.pass("g", 5);
+        stage.play(json!(["close", "job"]));
+        stage.pass("g", pause_seconds);
+        assert_eq!(stage.alarms(), NONE);
+    }
+}
+
+#[test]
+fn an_idle_topic_raises_nothing_even_with_an_unread_marker_or_a_new_record() {
+    let mut stage = Stage::start("klamm topic create t -p 1");
+    stage.play(json!(["begin", "writer", "t"]));
+    stage.play(json!(["commit", "writer"]));
+    stage.play(json!(["join", "app", "g", "t", {}]));
+    stage.play(json!(["read", "app", 1]));
+    stage.pass("g", 300);
+    assert!(stage.diagnosis("g").starts_with("The group has no lag"), "{}", stage.diagnosis("g"));
+    assert_eq!(stage.alarms(), NONE);
+    stage.shell.output("echo late | klamm produce t");
+    stage.pass("g", 5);
+    assert_eq!(stage.alarms(), NONE);
+    stage.pass("g", 55);
+    stage.expect("g", "has not advanced past offset 2 of t-0 for 60 s");
+}
+
+#[test]
+fn a_group_that_started_at_the_end_has_first_never_committed_and_then_its_first_commit_there() {
+    let mut stage = Stage::start("seq 1000 | klamm produce t");
+    stage.play(json!(["join", "app", "g", "t", {"auto.offset.reset": "latest"}]));
+    stage.pass("g", 300);
+    stage.expect("g", "has never committed");
+    assert_eq!(stage.alarms(), NONE);
+    stage.play(json!(["read_a_new_record", "app", "t"]));
+    let diagnosis = stage.expect("g", "made its first commit at the end of t, after 1,00");
+    assert!(diagnosis.starts_with("The group has no lag."), "{diagnosis}");
+}
+
+#[test]
+fn a_topic_without_records_is_named_with_a_similar_one() {
+    let mut stage = Stage::start("seq 3 | klamm produce orders; klamm topic create ordres -p 2");
+    stage.play(json!(["join", "app", "g", "ordres", {}]));
+    let diagnosis = stage.expect("g", "reads ordres, which never had a record. The most similar topic is orders.");
+    assert!(diagnosis.contains("has no lag"), "{diagnosis}");
+}
+
+#[test]
+fn a_member_without_a_partition_is_named() {
+    let mut stage = Stage::start("seq 3 | klamm produce t");
+    stage.play(json!(["join", "a", "g", "t", {}]));
+    stage.play(json!(["join", "b", "g", "t", {}]));
+    wait_until("the group is stable", || stage.diagnosis("g").contains("no partition"));
+    stage.expect("g", "has 1 member with no partition (client b)");
+}
+
+#[test]
+fn a_member_that_exceeds_its_poll_interval_again_and_again_is_named() {
+    for mut settings in [json!({"session.timeout.ms": 1000}), json!({"group.protocol": "consumer"})] {
+        settings["max.poll.interval.ms"] = 1000.into();
+        let mut stage = Stage::start("seq 3 | klamm produce t");
+        stage.play(json!(["join", "slow", "g", "t", settings]));
+        stage.play(json!(["work_too_long", "slow", 3, 2.2]));
+        let diagnosis = stage.expect("g", "rebalances again and again");
+        assert!(
+            diagnosis.contains("of client slow") && diagnosis.contains("max.poll.interval.ms (1.0 s)"),
+            "{diagnosis}"
+        );
+        assert_eq!(stage.alarms(), ["group_rebalances"]);
+    }
+}
+
+#[test]
+fn records_that_expired_unread_are_counted() {
+    let mut stage = Stage::start("seq 10 | klamm produce t");
+    stage.play(json!(["join", "app", "g", "t", {}]));
+    stage.play(json!(["read", "app", 2]));
+    stage.play(json!(["close", "app"]));
+    stage.shell.output("klamm topic trim t --before 7 -y");
+    stage.expect("g", "has missed up to 5 records that expired unread, as in t-0");
+}
+
+#[test]
+fn a_group_behind_an_open_transaction_waits_for_its_producer_and_is_not_stuck() {
+    let mut stage = Stage::start("seq 2 | klamm produce t");
+    stage.play(json!(["join", "app", "g", "t", {"isolation.level": "read_committed"}]));
+    stage.play(json!(["read", "app", 2]));
+    stage.play(json!(["begin", "payments", "t"]));
+    stage.pass("g", 90);
+    let diagnosis = stage.expect("g", "(transactional ID payments) has kept it open for 90 s, from offset 2 of t-0 on");
+    assert!(diagnosis.starts_with("The group waits for an open transaction: producer "), "{diagnosis}");
+    assert_eq!(stage.alarms(), ["group_waits"]);
+    stage.play(json!(["commit", "payments"]));
+    wait_until("the transaction has ended", || !stage.diagnosis("g").contains("waits"));
+    assert_eq!(stage.alarms(), NONE);
+}
