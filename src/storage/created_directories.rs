@@ -3,6 +3,8 @@
 //!
 //! Invariant: such a partition is in this file or in the checkpoint of high watermarks before it has a record. So a directory that is
 //! missing after a crash is not taken for one that never existed.
+//!
+//! A power failure can take the newest lines. If somebody then removes such a directory, a single broker takes the partition for empty.
 
 use crate::directory::partition_directory::parse_directory_name;
 use crate::runtime::{Disk, DiskMutex};

@@ -6,6 +6,9 @@
 //! A refused log gets such a file in its own directory, and stays refused whatever happens to the other logs.
 //!
 //! Klamm removes the file at `klamm release`, or if it cannot save a log's trimmed epochs. Tiered logs are never checked.
+//!
+//! If a log loses its first segments, and also this file or both copies of its epochs, the loss looks like retention. If that replica
+//! leads, the others and the bucket delete those records too.
 
 use crate::directory::checkpoint_files::{RECOVERY_POINTS, predates_checksums};
 use crate::directory::provenance::Provenance;

@@ -10,6 +10,9 @@
 //! * `quorum-state` has the time of the recovery before the log changes. It keeps the former voters out (`peers/identity.rs`);
 //! * each member skips another number of epochs and producer ids. If two are recovered, neither takes the other's records for its own;
 //! * an interrupted recovery can be repeated.
+//!
+//! If one backup is restored or recovered twice, a disk from the first time can have higher leader epochs. Its replicas refuse to follow,
+//! and health fails, until the node gets an empty directory.
 
 use super::engine::{Entry, Membership, Proposal, Voter, node_id};
 use super::error::Error;

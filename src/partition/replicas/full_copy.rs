@@ -6,6 +6,9 @@
 //! * it copies the whole log from one leader, which keeps tombstones and markers for it. So a long copy does not start again forever.
 //!
 //! Otherwise it copies the whole log again. This is pure state; `follower` updates it. Apache Kafka keeps the deleted keys.
+//!
+//! Only the current `delete.retention.ms` is known. If it was lowered and raised again while the follower was away, tombstones can be
+//! missed.
 
 use crate::config::LogConfig;
 use crate::types::TimestampType;

@@ -1,4 +1,7 @@
 //! Decides which settings a mirrored topic gets. These are pure functions.
+//!
+//! Kafka's protocol shows no earlier settings. If `delete.retention.ms` is lowered and raised again while the source is unreachable, the
+//! copy can miss tombstones. Retention and compaction do not pause in the copy of a topic that another mirror has promoted with `--force`.
 
 use super::source::{SourceImage, SourceTopic};
 use crate::client::admin::{SettingChanges, TopicSetting};

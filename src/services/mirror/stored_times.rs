@@ -1,4 +1,7 @@
 //! Updates the times in the settings of mirrored topics from the progress of all leaders. The planner calls it in each round.
+//!
+//! While the source's topic is compacted, the time at which a tiered copy was complete is saved every 75 s. After a restart or a change of
+//! leaders, the copy counts as behind since then. So it can stop too early, and need `klamm mirror resume`.
 
 use super::link::{Link, TopicFindings};
 use super::local::LocalTopic;

@@ -8,6 +8,9 @@
 //! Any other node is refused if it has a part of a recent transaction. Outside a transaction, nothing links a group's offset to records
 //! that its application has written, so that only gets a warning. A separate controller has no records, but its assignments decide which
 //! copies count. It cannot see when the last transaction was.
+//!
+//! If a stopped broker's last start has failed or used another directory, or it has not run since a restore, its backup looks like one from
+//! another round. The restore refuses it, unless `klamm backup --force` has copied it.
 
 use super::files::OpenFiles;
 use super::partitions::Topics;

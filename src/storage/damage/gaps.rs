@@ -5,6 +5,8 @@
 //! Invariants:
 //! * the cleaner stores a gap before it replaces the segments, and drops outdated gaps only afterwards;
 //! * the file does not count if another program has compacted the log further.
+//!
+//! A log that loses both this file and a segment shows no damage. A replica that is repaired from it sets those records aside.
 
 use super::scanner::{Scanned, Scanner};
 use crate::recovery::WIDE_GAP_MIN;

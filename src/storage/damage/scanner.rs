@@ -5,6 +5,9 @@
 //! * a page that the disk cannot read counts as zeros, and a missing file as empty;
 //! * no checksum covers the offset and the leader epoch of a batch. They are wrong if both neighbours contradict them. The log's list of
 //!   epochs stands in for a missing neighbour. Where the list is complete, it outvotes a few batches in a row too.
+//!
+//! If no copy of a last batch's header is left, and its values contain Kafka batches, the format does not tell these from records of the
+//! log. A put-back or a skip can then publish them.
 
 use super::gaps::Gaps;
 use crate::Error;

@@ -5,6 +5,9 @@
 //! * it ends before the first batch or gap that does not qualify;
 //! * where equal epochs do not prove equal records, the source must also have a *witness*: a batch of the damaged log, at the end of the
 //!   copy or after it.
+//!
+//! A damaged log that was compacted beyond the intact part of each copy has no good copy, because they can have deleted keys. Nor has a log
+//! that lost its end, if the bucket was last written before a restore: it can have another history. A skip then needs `--force`.
 
 use crate::log::epochs::{EpochStart, epoch_at};
 use crate::record::{BatchInfo, BatchView};

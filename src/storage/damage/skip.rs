@@ -6,6 +6,9 @@
 //! * the same holds for the records of a mirror, which its source may still have. Its log never gets shorter: groups would skip records;
 //! * the damaged bytes stay in a file that ends in `.lost`;
 //! * a rename replaces each segment, so an interrupted run can be repeated.
+//!
+//! A replica that was away during a forced skip may still have the records. It deletes those below the new log start, and can serve the
+//! later ones while it leads.
 
 use super::Damage;
 use super::files::{Layout, LogFiles};

@@ -3,6 +3,8 @@
 //! Invariants: only directories with the exact name of a partition count. The topic id is written atomically, and is durable after the log's
 //! first sync.
 //! Source: Kafka's `UnifiedLog.parseTopicPartitionName`, `PartitionMetadataFile`.
+//!
+//! If the power fails before that sync, and the topic is recreated while the broker is down, the old records can appear in the new topic.
 
 use crate::parallel_reads::read_each;
 use crate::runtime::Disk;

@@ -4,6 +4,8 @@
 //! * replay writes the bytes that a segment had at the same positions. So it can be repeated, and the order of the files does not matter;
 //! * it creates no file, and reports the entries that have [no place](super::unplaced);
 //! * it runs before the recovery of a log, which then finds the records as if the segment had been synced.
+//!
+//! If a disk silently loses or zeroes the last synced rounds, and then the power fails, they look like rounds that were never written.
 
 use super::file::{self, DAMAGED};
 use super::format::{self, Entry, Round, SegmentId};

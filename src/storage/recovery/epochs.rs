@@ -2,6 +2,9 @@
 //! [`klamm.checksums`](crate::checksums), and otherwise from the batches.
 //!
 //! No checksum covers the epoch of a batch. So if only one of the two lists is left, it outvotes a single batch, which then counts as damaged.
+//!
+//! A wrong epoch can stay, or keep the partition offline, if it is in the last batches before a crash or a backup, or if its batch borders
+//! on another epoch and `klamm.checksums` is lost too.
 
 use super::state::LogPart;
 use crate::checksums::Checksums;

@@ -2,6 +2,9 @@
 //!
 //! Invariants: no field of a batch is used before the CRC of the whole batch is verified, except its length. Memory use is bounded whatever
 //! the length is. Source: Kafka's `LogSegment.recover`.
+//!
+//! No checksum covers the offset of a batch, and a compacted log may have gaps. So if the offset of its last batch is damaged, and the
+//! broker crashes before the recovery point has passed it, the records can keep higher offsets.
 
 use super::synced_part::SyncedPart;
 use crate::Error;

@@ -9,6 +9,10 @@
 //! | lacks its end, or has a [`Hole`] | unfinished, unless one flipped bit explains the checksum |
 //! | is foreign data at the end of the log | unfinished: some file systems expose the old contents of a block |
 //! | anything else | damaged |
+//!
+//! If the disk loses the only copy of a synced batch, and the broker crashes before `klamm.durable` covers it, the batch looks unfinished.
+//! That takes a second, and one more for each 10,000 partitions. Unless a single broker finds a later commit, the log ends before the
+//! batch, which can split its transaction.
 
 use super::scan::CRC_START;
 use super::tail::{self, HOLE_BYTES};

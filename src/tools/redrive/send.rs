@@ -1,4 +1,6 @@
 //! Sends the records of a redrive, and stores its progress after they were acknowledged.
+//!
+//! If the target later loses these records, the progress still counts them as sent. Only `--again` repeats them.
 
 use super::outcome::{Entry, Error, Letter, Outcome, Step};
 use super::progress::except_topics;

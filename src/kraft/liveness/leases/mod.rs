@@ -18,6 +18,13 @@
 //! * nobody needs a lease unless all voters grant them.
 //!
 //! Decision 0020 has the reasons.
+//!
+//! Leases do not cover a broker that is cut off while an operator replaces it. After an unclean election of a replica outside the ISR, both
+//! lead until the cut ends. If a second process registers with its node id, both lead the partitions without other replicas, until the
+//! first reaches a controller.
+//!
+//! If all controllers fail before a broker has received an election that replaces it in one partition, brokers that have the election grant
+//! it no lease for any partition.
 
 mod grantor;
 mod grants;

@@ -9,6 +9,13 @@
 //!   Moving the log start past the gap would delete the copy's older records, also from its bucket.
 //! * At such a gap, even an empty copy keeps its log start, unless the copy is new. It may have lost its directory, but
 //!   still have records in the bucket.
+//!
+//! If the source is restored while the copy is empty, the end offset and the leader epoch might not reveal that. `klamm log verify` can
+//! report a gap that `retention` has left, although it is no damage.
+//!
+//! With `retention`, a leader that starts while it cannot write to its bucket cannot check for records that only the bucket has. If the
+//! source has the next offset, it continues after ten seconds, and such records may be set aside. Otherwise it waits, and misses what the
+//! source deletes meanwhile.
 
 use crate::config::Mirrored;
 use std::time::Duration;

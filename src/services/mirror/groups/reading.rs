@@ -1,4 +1,7 @@
 //! Reads the groups of the source that this broker coordinates here.
+//!
+//! If the mirror's user may describe neither `__consumer_offsets` nor all groups, a group that no round has seen is overlooked while its
+//! coordinator is down.
 
 use super::GROUPS_AT_ONCE;
 use crate::client::admin::{Admin, Commits, OffsetSpec, ask_each, partition_key};

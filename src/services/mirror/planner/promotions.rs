@@ -1,4 +1,7 @@
 //! Compares the ends of the logs in both clusters, during a promotion and after it.
+//!
+//! The count of late records can be too low if the source is restored after the promotion, or if the target deletes all copied records and
+//! restarts.
 
 use super::{Planner, Topics};
 use crate::client::Error;

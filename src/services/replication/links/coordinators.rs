@@ -6,6 +6,8 @@
 //! Invariants:
 //! * nothing moves because of a broker that may be dead, or whose listener nobody reaches. That broker loses its partitions instead;
 //! * a broker gives a partition away at most every ten seconds, because its successor may have a failed link too.
+//!
+//! If several links fail, transactions can stall until they are repaired.
 
 use crate::kraft::liveness::OtherEnd;
 use crate::kraft::membership::IsrExit;

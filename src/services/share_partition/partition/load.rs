@@ -1,6 +1,8 @@
 //! Reads the stored state of a share partition, and makes it fit the log.
 //!
 //! Invariant: the window has no state for offsets whose records the log has lost. New records reuse these offsets.
+//!
+//! After the log has lost records, the group shows its old start offset until its next fetch. An export or a relative seek uses that one.
 
 use super::{RETRY_PAUSE, SharePartition};
 use crate::config::FirstOffset;
