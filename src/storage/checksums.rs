@@ -8,9 +8,9 @@
 //!
 //! | line | contents |
 //! |---|---|
-//! | `end OFFSET` | the leader epochs are complete below this offset. Spaces follow, so that the file rarely changes its length |
+//! | `end OFFSET` | the leader epochs are complete below this offset. Spaces pad the file to a multiple of 128 bytes, so it rarely grows |
 //! | `epoch EPOCH OFFSET` | the start of a leader epoch. A checksum would not survive the removal of old epochs |
-//! | `segment OFFSET` and three times `BYTES:CRC` | the beginnings of `.index`, `.timeindex` and `.txnindex` |
+//! | `segment OFFSET` and three times `BYTES:CRC` | length and CRC-32C of the beginnings of `.index`, `.timeindex` and `.txnindex` |
 //! | `crc32c CRC` | the checksum of the other lines |
 
 use crate::log::epochs::EpochStart;

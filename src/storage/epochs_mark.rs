@@ -1,5 +1,7 @@
 //! `klamm.epochs`, an empty file: the leader epochs of all logs begin at their log starts, so recovery can detect missing segments by them.
 //!
+//! Before old segments are deleted, `leader-epoch-checkpoint` and its copy are trimmed and synced.
+//!
 //! Apache Kafka and earlier versions can leave older epochs, which the first start removes. Without the file, recovery checks nothing,
 //! so it needs no sync.
 //!
