@@ -10,12 +10,18 @@ COPY src src
 ARG KLAMM_COMMIT
 RUN cargo build --profile dist --locked
 
+# config/release/images replaces this stage with the programs of a release.
+FROM scratch AS program
+ARG TARGETARCH
+COPY --from=build /source/target/dist/klamm /$TARGETARCH/
+
 # The broker can write only to directories for data, so the root file system may be read-only.
 FROM debian:bookworm-slim AS production
 # For buckets and identity providers.
-COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=rust:1-slim-bookworm /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 RUN useradd --uid 1000 --gid 0 --no-create-home klamm
-COPY --from=build /source/target/dist/klamm /usr/local/bin/
+ARG TARGETARCH
+COPY --from=program /$TARGETARCH/klamm /usr/local/bin/
 COPY config/docker/run /etc/kafka/docker/run
 COPY config/docker/environment /etc/kafka/docker/environment
 COPY config/docker/volumes /etc/kafka/docker/volumes
@@ -26,6 +32,7 @@ COPY config/docker/tools /etc/kafka/docker/tools
 RUN for name in kafka-topics kafka-broker-api-versions cub nc; do ln -s /etc/kafka/docker/tools /usr/bin/$name; done \
     && for name in kafka-topics kafka-broker-api-versions; do ln -s /etc/kafka/docker/tools /opt/kafka/bin/$name.sh; done \
     && mkdir -p /opt/bitnami/kafka && ln -s /opt/kafka/bin /opt/bitnami/kafka/bin
+RUN ln -s kafka /etc/confluent && ln -s /opt/kafka/bin/kafka-storage /usr/bin/kafka-storage
 ENV PATH=$PATH:/opt/kafka/bin
 # A new volume gets the owner of the directory at which it is mounted. These are the usual ones of other images.
 # OpenShift runs containers as another user in group 0. Below /tmp, any user could have created the directories.
@@ -49,7 +56,7 @@ USER root
 # It adds commands to configure that would format a data directory. The first line prevents that, because Klamm formats its directory itself.
 # The start script runs only the command that creates a user.
 RUN cd /etc/kafka/docker && ln -s run launch && touch bash-config && echo exit > configure && chmod +x configure
-RUN ln -s kafka /etc/confluent && ln -s /usr/bin/env /__cacert_entrypoint.sh
+RUN ln -s /usr/bin/env /__cacert_entrypoint.sh
 RUN mkdir -p /opt/kafka && chown -R klamm /etc/kafka /var/lib/kafka && chmod 1777 /opt/kafka /usr/sbin
 # Test data need not survive a power failure, and a sync takes 20 ms in Docker on a laptop.
 ENV KLAMM_STORAGE_SYNC=background
