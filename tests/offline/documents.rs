@@ -49,6 +49,7 @@ const NOT_SETTINGS: &[&str] = &[
     "group.protocol",
     "group.version",
     "java.properties",
+    "kafka.example.com",
     "metadata.recovery.strategy",
     "normalize.schemas",
     "klamm.boot",
@@ -108,13 +109,14 @@ const NOT_SETTINGS: &[&str] = &[
 ];
 
 /// Extensions of file names.
-const FILE_ENDINGS: &[&str] = &["crt", "log", "md", "pem", "py", "rs", "toml", "txt", "xml", "yaml"];
+const FILE_ENDINGS: &[&str] = &["crt", "log", "md", "pem", "py", "rs", "toml", "txt", "xml", "yaml", "yml"];
 
 /// Programs of other projects, whose flags are not checked.
 const OTHER_PROGRAMS: &[&str] = &[
     "valgrind",
     "cargo",
     "config/debian/",
+    "curl",
     "docker",
     "helm",
     "kcat",
@@ -142,6 +144,9 @@ const BENCHMARK_FLAGS: &[&str] = &[
     "--skip",
     "--tools",
 ];
+
+/// Options of `kafka-producer-perf-test`, which docs/guide/benchmark.md names.
+const PERF_TEST_FLAGS: &[&str] = &["--command-property", "--producer-props", "--throughput"];
 
 /// A page, with its path from the root of the repository.
 struct Document {
@@ -300,7 +305,7 @@ fn every_flag_exists() {
     assert!(known.contains("--override"));
     assert_nothing(unknown(
         |document| document.code().iter().flat_map(|code| flags(code)).collect(),
-        |flag| known.contains(flag) || BENCHMARK_FLAGS.contains(&flag),
+        |flag| known.contains(flag) || BENCHMARK_FLAGS.contains(&flag) || PERF_TEST_FLAGS.contains(&flag),
     ));
 }
 
