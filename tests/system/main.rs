@@ -9,6 +9,7 @@ mod failover;
 mod full_disk;
 mod helm;
 mod installations;
+mod installed;
 mod ipv6;
 mod loop_device;
 mod ordinary_days;
