@@ -249,11 +249,20 @@ impl Broker {
 
     /// Like [`Broker::restart`], with further settings for this start.
     pub fn restart_with(&mut self, overrides: &[&str]) {
-        let first = &self.ours().command;
-        let mut command = Command::new(first.get_program());
-        command.args(first.get_args()).args(overrides.iter().flat_map(|setting| ["--override", setting]));
-        command.envs(first.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        let mut command = self.command_with(self.ours().command.get_program());
+        command.args(overrides.iter().flat_map(|setting| ["--override", setting]));
         self.start_again_by(command);
+    }
+
+    /// Lets each later [`Broker::restart`] run another program.
+    pub fn replace_program(&mut self, program: &str) {
+        self.ours_mut().command = self.command_with(program.as_ref());
+    }
+
+    fn command_with(&self, program: &std::ffi::OsStr) -> Command {
+        let (first, mut command) = (&self.ours().command, Command::new(program));
+        command.args(first.get_args()).envs(first.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command
     }
 
     /// Deletes the data of an ended process.

@@ -38,15 +38,16 @@ impl Clients {
         }
     }
 
-    /// Waits until all groups have committed a new record of each available partition.
     pub fn expect_progress(&mut self, site: &Site, random: &mut Random) {
-        let ends = site.ends();
-        for (topic, index, end) in &ends {
-            if *index == 0 {
-                self.commit_in_epoch_0(site, topic, random.below(*end as usize + 1) as i64);
-            }
+        for (topic, _, end) in site.ends().into_iter().filter(|(_, index, _)| *index == 0) {
+            self.commit_in_epoch_0(site, topic, random.below(end as usize + 1) as i64);
         }
-        for (topic, index, end) in ends {
+        self.expect_new_commits(site);
+    }
+
+    /// Waits until all groups have committed a new record of each available partition.
+    pub fn expect_new_commits(&mut self, site: &Site) {
+        for (topic, index, end) in site.ends() {
             self.wait_for_groups(site, topic, index, end + 1);
         }
     }

@@ -10,7 +10,7 @@ mod site;
 use crate::support::random::{Random, seed};
 use crate::support::rounds;
 use clients::Clients;
-use events::Event;
+use events::{Event, Nodes};
 use site::Site;
 
 #[test]
@@ -21,6 +21,36 @@ fn ordinary_days_change_nothing_for_the_clients_of_one_node() {
 #[test]
 fn ordinary_days_change_nothing_for_the_clients_of_three_nodes() {
     run(Site::cluster());
+}
+
+#[test]
+#[ignore = "needs the program of an earlier release in KLAMM_TEST_BINARY"]
+fn an_upgrade_changes_nothing_for_the_clients_of_one_node() {
+    upgrade(Site::single());
+}
+
+#[test]
+#[ignore = "needs the program of an earlier release in KLAMM_TEST_BINARY"]
+fn an_upgrade_changes_nothing_for_the_clients_of_three_nodes() {
+    upgrade(Site::cluster());
+}
+
+/// The nodes change to this build one by one. Then all are killed, so that they recover what both versions have written.
+fn upgrade(mut site: Site) {
+    assert!(std::env::var_os("KLAMM_TEST_BINARY").is_some(), "KLAMM_TEST_BINARY must name an earlier release");
+    let random = &mut Random::new(seed(), 0);
+    let mut clients = Clients::start(&site);
+    for at in 0..site.nodes.len() {
+        clients.expect_new_commits(&site);
+        assert!(site.nodes[at].stop().0.success());
+        site.nodes[at].replace_program(env!("CARGO_BIN_EXE_klamm"));
+        site.nodes[at].restart();
+        site.wait_until_in_sync();
+    }
+    clients.expect_progress(&site, random);
+    Event::Kill(Nodes::All).run(&mut site, &mut clients, random);
+    clients.expect_progress(&site, random);
+    clients.finish(&site);
 }
 
 fn run(mut site: Site) {
