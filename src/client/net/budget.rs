@@ -13,6 +13,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The granularity of the budget in bytes.
 const UNIT_BYTES: usize = 1024;
+/// A pooled buffer is allowed for so much of the budget. It has a quarter of that, and grows for larger requests.
+const BYTES_PER_BUFFER: usize = 2 << 20;
+const BUFFERS_MIN: usize = 32;
 
 /// The shared memory budget. Clones refer to the same budget.
 #[derive(Clone, Debug)]
@@ -60,6 +63,11 @@ impl Budget {
     /// Whether so much is charged that buffers should not be larger than their contents.
     pub(super) fn is_scarce(&self) -> bool {
         self.units.available_permits() < self.total as usize / 4 * 3
+    }
+
+    /// How many pooled buffers may exist beside the charges.
+    pub(super) fn buffers_max(&self) -> usize {
+        BUFFERS_MIN.max(self.total as usize / (BYTES_PER_BUFFER / UNIT_BYTES))
     }
 
     /// Waits until `bytes` are free, in the order of calls.

@@ -2,44 +2,27 @@
 //!
 //! Invariants:
 //! * `start..end` is the range of unhandled bytes; frames are parsed in place, without copying;
-//! * idle buffers are pooled: each reading thread keeps one, which is warm in its cache, and all threads share a few more, independent of
-//!   the number of threads. A connection only holds a pooled buffer while it has unhandled bytes. Before it waits, a small rest moves to a
-//!   buffer of its exact size;
-//! * for a frame larger than the buffer, the buffer grows with the bytes that arrived, to at most double their size.
+//! * a connection only holds a pooled buffer while it has unhandled bytes. Before it waits, a small rest moves to a buffer of its exact size;
+//! * a connection that gets no pooled buffer has one of its own, which exceeds its charge by at most [`SCARCE_BYTES`] while it reads;
+//! * for a frame larger than the buffer, the buffer grows with the bytes that arrived, to about double their size.
 
+use super::buffer_pool::{self, BUFFER_BYTES, KEPT_BUFFER_BYTES, Ticket};
 use super::other_protocol::OtherProtocol;
 use super::{Budget, Charge, Stream};
-use parking_lot::Mutex;
-use std::cell::RefCell;
 use std::fmt;
 use std::io;
 use std::ops::Range;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The size of a pooled buffer. Below 512 KiB, large Produce requests cost up to twice the CPU time (measured).
-const BUFFER_BYTES: usize = 512 << 10;
 /// Bytes per read without a charge while the budget is exhausted. Any number of connections may hold that much until there is room.
 const SCARCE_BYTES: usize = 8 << 10;
-/// The largest buffer that is pooled.
-const KEPT_BUFFER_BYTES: usize = 4 << 20;
-/// The size of the shared pool. It is not kept per thread: when appends wait for the disk, many threads take turns at reading, and four
-/// buffers per thread added up to 38 MB after 10 GB of records.
-const SHARED_BYTES: usize = 8 << 20;
 /// How fast a charged frame must arrive while other connections wait for memory.
 const ARRIVAL_BYTES_PER_SECOND: u64 = 64 << 10;
 /// The grace period before [`ARRIVAL_BYTES_PER_SECOND`] applies.
 const ARRIVAL_BEGINS_WITHIN: Duration = Duration::from_secs(5);
 /// The length field before each frame.
 const LENGTH_BYTES: usize = 4;
-
-thread_local! {
-    /// The buffer that this thread used last.
-    static WARM: RefCell<Option<Vec<u8>>> = const { RefCell::new(None) };
-}
-
-/// The shared pool. Last in, first out, so that buffers that grew for large frames are reused first.
-static SHARED: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 
 /// A frame with an invalid length, often because the client uses another protocol.
 #[derive(Debug, thiserror::Error)]
@@ -80,6 +63,8 @@ pub enum Expects {
 #[derive(Debug)]
 pub struct Input {
     buffer: Vec<u8>,
+    /// `Some` if the buffer is a pooled one.
+    ticket: Option<Ticket>,
     start: usize,
     end: usize,
     frame_bytes_max: usize,
@@ -91,7 +76,15 @@ pub struct Input {
 impl Input {
     /// An empty buffer for frames of up to `frame_bytes_max` bytes.
     pub fn new(frame_bytes_max: usize) -> Input {
-        Input { buffer: Vec::new(), start: 0, end: 0, frame_bytes_max, charge: None, charged_at: Instant::now() }
+        Input {
+            buffer: Vec::new(),
+            ticket: None,
+            start: 0,
+            end: 0,
+            frame_bytes_max,
+            charge: None,
+            charged_at: Instant::now(),
+        }
     }
 
     /// The range of the frame that starts `skip` bytes after the first unhandled one, as an index into [`bytes`](Input::bytes) and without
@@ -143,11 +136,15 @@ impl Input {
         }
     }
 
-    /// Whether the incomplete frame is larger than a pooled buffer and not charged yet. If so, call [`park`](Input::park) before
+    /// Whether the incomplete frame is larger than the buffer, or than a new pooled one, and not charged yet. If so, call [`park`](Input::park) before
     /// reading more.
     pub fn must_be_charged(&self) -> bool {
         let announced = self.length_at(self.start).ok().flatten().unwrap_or(0);
-        announced >= BUFFER_BYTES && self.charge.is_none()
+        announced >= BUFFER_BYTES.min(self.buffer.len()) && announced > self.charged_bytes()
+    }
+
+    fn charged_bytes(&self) -> usize {
+        self.charge.as_ref().map_or(0, |(_, bytes)| *bytes)
     }
 
     /// Reads once from the socket, and only a little if `budget` is exhausted and this connection has no charge. `Ok(0)` is the end of the
@@ -156,7 +153,7 @@ impl Input {
     /// # Errors
     /// `WouldBlock` if nothing has arrived, or an error of the socket.
     pub fn fill(&mut self, stream: &mut Stream, budget: &Budget) -> io::Result<usize> {
-        self.make_room();
+        self.make_room(budget);
         let mut free = &mut self.buffer[self.end..];
         if self.charge.is_none() && budget.is_exhausted() {
             let most = free.len().min(SCARCE_BYTES);
@@ -167,15 +164,16 @@ impl Input {
         Ok(received)
     }
 
-    fn make_room(&mut self) {
+    fn make_room(&mut self, budget: &Budget) {
         let held = self.end - self.start;
         // A buffer that grew for a large frame is released together with the charge of that frame.
         let has_outgrown = self.buffer.len() > KEPT_BUFFER_BYTES && self.charge.is_none() && held < BUFFER_BYTES / 4;
-        if self.buffer.len() < BUFFER_BYTES || has_outgrown {
+        if self.ticket.is_none() || has_outgrown {
             // The buffer is empty, or fits only the rest of a frame that waited: continue in a pooled buffer.
-            let mut buffer = take();
+            let taken = (held < BUFFER_BYTES).then(|| buffer_pool::take(budget.buffers_max())).flatten();
+            let Some((mut buffer, ticket)) = taken else { return self.make_own_room() };
             buffer[..held].copy_from_slice(&self.buffer[self.start..self.end]);
-            self.buffer = buffer;
+            self.replace_buffer(buffer, Some(ticket));
         } else if self.end == self.buffer.len() || self.start > 0 && self.buffer.len() - self.end < BUFFER_BYTES / 2 {
             self.buffer.copy_within(self.start..self.end, 0);
         } else {
@@ -186,6 +184,33 @@ impl Input {
             let length = self.length_at(0).ok().flatten().unwrap_or(0) + LENGTH_BYTES;
             let size = (2 * held).min(length.max(held + BUFFER_BYTES));
             self.buffer.resize(size, 0);
+        }
+    }
+
+    /// Makes room for the charged frame, or for a little more.
+    #[cold]
+    fn make_own_room(&mut self) {
+        let (held, charged) = (self.unread_bytes(), self.charged_bytes() + LENGTH_BYTES);
+        if self.end == self.buffer.len() || self.buffer.len() > charged + SCARCE_BYTES {
+            let mut buffer = vec![0; charged.min(2 * held + BUFFER_BYTES).max(held + SCARCE_BYTES)];
+            buffer[..held].copy_from_slice(&self.buffer[self.start..self.end]);
+            self.replace_buffer(buffer, None);
+        }
+    }
+
+    /// Continues in a buffer that begins with the unhandled bytes.
+    fn replace_buffer(&mut self, buffer: Vec<u8>, ticket: Option<Ticket>) {
+        let earlier = std::mem::replace(&mut self.buffer, buffer);
+        if let Some(ticket) = std::mem::replace(&mut self.ticket, ticket) {
+            buffer_pool::keep(earlier, ticket);
+        }
+        (self.start, self.end) = (0, self.unread_bytes());
+    }
+
+    /// Prepares for a turn of other connections: frees a buffer that is neither pooled nor charged.
+    pub fn free_own_buffer(&mut self) {
+        if self.ticket.is_none() && self.charge.is_none() && self.buffer.len() > 2 * self.unread_bytes() {
+            self.replace_buffer(self.buffer[self.start..self.end].to_vec(), None);
         }
     }
 
@@ -217,10 +242,10 @@ impl Input {
     fn release(&mut self, budget: &Budget) {
         let held = self.unread_bytes();
         let is_small = held < BUFFER_BYTES / 4 || (held < self.buffer.len() / 2 && budget.is_scarce());
-        if is_small && (held == 0 || self.buffer.len() >= BUFFER_BYTES) {
-            let remainder = self.buffer[self.start..self.end].to_vec();
-            keep(std::mem::replace(&mut self.buffer, remainder));
-            (self.start, self.end) = (0, held);
+        if is_small && self.ticket.is_some() {
+            self.replace_buffer(self.buffer[self.start..self.end].to_vec(), None);
+        } else {
+            self.free_own_buffer();
         }
     }
 
@@ -239,27 +264,9 @@ impl Input {
     }
 }
 
-/// Takes a buffer from the pool, or allocates one.
-fn take() -> Vec<u8> {
-    let warm = WARM.with_borrow_mut(Option::take);
-    warm.or_else(|| SHARED.lock().pop()).unwrap_or_else(|| vec![0; BUFFER_BYTES])
-}
-
-/// Returns a buffer to the pool, if its size is suitable and the pool has room.
-fn keep(buffer: Vec<u8>) {
-    if !(BUFFER_BYTES..=KEPT_BUFFER_BYTES).contains(&buffer.len()) {
-        return;
-    }
-    let Some(colder) = WARM.with_borrow_mut(|warm| warm.replace(buffer)) else { return };
-    let mut shared = SHARED.lock();
-    if shared.iter().map(Vec::len).sum::<usize>() + colder.len() <= SHARED_BYTES {
-        shared.push(colder);
-    }
-}
-
 impl Drop for Input {
     fn drop(&mut self) {
-        keep(std::mem::take(&mut self.buffer));
+        self.replace_buffer(Vec::new(), None);
     }
 }
 
@@ -344,21 +351,27 @@ mod tests {
         assert!(input.fill(&mut server, &budget).unwrap() > SCARCE_BYTES);
     }
 
-    #[test]
-    fn the_pool_stays_small_however_many_threads_read() {
-        let held = || SHARED.lock().iter().map(Vec::len).sum::<usize>();
-        for _ in 0..8 {
-            let thread = std::thread::spawn(|| {
-                let taken: Vec<_> = (0..6).map(|_| take()).collect();
-                taken.into_iter().for_each(keep);
-                keep(vec![0; KEPT_BUFFER_BYTES + 1]);
-            });
-            thread.join().unwrap();
-            assert!((1..=SHARED_BYTES).contains(&held()), "{}", held());
+    #[tokio::test]
+    async fn suspended_connections_hold_few_pooled_buffers_and_the_others_read_without() {
+        let (budget, mut suspended) = (Budget::new(4 << 20), Vec::new());
+        let (mut client, mut server) = pair().await;
+        for _ in 0..3 * budget.buffers_max() {
+            client.write_all(&[0, 0, 0, 1, 7]).await.unwrap();
+            let mut input = Input::new(4 << 20);
+            assert_eq!(read_frame(&mut input, &mut server, &budget).await, [7]);
+            suspended.push(input);
         }
-        keep(vec![0; BUFFER_BYTES]);
-        let warm = take();
-        assert_eq!(warm.len(), BUFFER_BYTES, "the thread's own buffer is reused first");
+        assert!(suspended.iter().filter(|input| input.buffer.len() > SCARCE_BYTES).count() <= budget.buffers_max());
+        let frames = [5, 2_000_000, SCARCE_BYTES - 4, 9, 200_000, BUFFER_BYTES].map(|size| vec![size as u8; size]);
+        let sent = frames.each_ref().map(|frame| [&(frame.len() as u32).to_be_bytes()[..], frame].concat()).concat();
+        let writer = tokio::spawn(async move { client.write_all(&sent).await.unwrap() });
+        let mut input = Input::new(4 << 20);
+        for frame in frames {
+            assert!(read_frame(&mut input, &mut server, &budget).await == frame);
+            input.free_own_buffer();
+            assert!(input.ticket.is_some() || input.buffer.len() <= 4 * SCARCE_BYTES);
+        }
+        writer.await.unwrap();
     }
 
     #[test]

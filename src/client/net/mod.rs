@@ -6,6 +6,7 @@
 //! * a waiting connection holds no read buffer.
 
 mod budget;
+mod buffer_pool;
 mod handshake;
 mod input;
 mod listener;

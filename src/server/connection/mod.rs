@@ -284,6 +284,7 @@ impl Connection {
             return Ok(());
         }
         self.share_used = 0;
+        self.input.free_own_buffer();
         tokio::select! {
             biased;
             () = &mut self.stop => Err(CloseReason::Stopped),
