@@ -146,7 +146,6 @@ struct RunningBroker {
     context: AdminContext,
     history: Mutex<History>,
     summaries: Mutex<summary::Summaries>,
-    missed_records: unread::MissedRecords,
     #[cfg(feature = "console")]
     searches: Arc<Searches>,
     /// The registry of `[admin] schema_registry`, or why its settings are invalid.
@@ -257,7 +256,6 @@ impl Admin {
             context,
             history,
             summaries: Mutex::default(),
-            missed_records: unread::MissedRecords::default(),
             #[cfg(feature = "console")]
             searches: Arc::default(),
             redrive: Mutex::default(),

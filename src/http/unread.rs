@@ -5,30 +5,14 @@
 use super::{RunningBroker, blocking, history, snapshot};
 use crate::client::admin::{GroupLag, PartitionLag};
 use crate::runtime::logging::warn;
-use crate::types::{GroupId, GroupKind, TimestampMs, TopicName, TopicPartition};
+use crate::types::{GroupKind, TopicPartition};
 use crate::wire::assigned_partitions;
-use parking_lot::Mutex;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// How long a loss is reported.
-const REPORTED_MS: i64 = 3_600_000;
 const CHECK_PAUSE: Duration = Duration::from_secs(1);
-
-/// The groups that have missed records of a topic, with the time at which that was last seen.
-#[derive(Debug, Default)]
-pub(super) struct MissedRecords(Mutex<HashMap<(GroupId, TopicName), TimestampMs>>);
-
-impl MissedRecords {
-    /// Those of the last hour.
-    pub(super) fn recent(&self, now: TimestampMs) -> Vec<(GroupId, TopicName)> {
-        let mut all = self.0.lock();
-        all.retain(|_, seen_at| now.0.saturating_sub(seen_at.0) < REPORTED_MS);
-        all.keys().cloned().collect()
-    }
-}
 
 /// Never returns.
 pub(super) async fn watch(running: Arc<RunningBroker>) {
@@ -42,7 +26,8 @@ pub(super) async fn watch(running: Arc<RunningBroker>) {
         // This asks the leaders. After an error, their starts stay unknown.
         let _ = running.admin_client().add_ends(&mut starts).await;
         let now = running.context.services.clock.now();
-        running.missed_records.recent(now);
+        let missed = &running.context.services.checks.missed_records;
+        missed.recent(now);
         for (group, starts) in groups.iter().zip(&starts) {
             for (lag, PartitionLag { start, .. }) in group.partitions.iter().zip(&starts.partitions) {
                 // Many clients do not commit past the marker that ends a transaction.
@@ -51,7 +36,7 @@ pub(super) async fn watch(running: Arc<RunningBroker>) {
                     continue;
                 };
                 let (group, TopicPartition { topic, partition }) = (&group.id, &lag.partition);
-                if running.missed_records.0.lock().insert((group.clone(), topic.clone()), now).is_none() {
+                if missed.note(group, topic, now) {
                     warn!(
                         %group, %topic, %partition, offset = %committed, log_start = %start,
                         "records were deleted before a group had read them; raise max_size or the retention, or speed up its consumers"

@@ -102,10 +102,13 @@ async fn metrics_report_traffic_and_lag() {
         include_str!("../../../docs/grafana.json"),
     ] {
         let asked = asked.lines().filter(|line| !line.starts_with('#')).flat_map(|line| names.find_iter(line));
-        // These only exist on listeners with TLS or SASL, with share groups, mirrors or a bucket. Their own tests check them.
+        // These only exist on listeners with TLS or SASL, with share groups, mirrors, a bucket or max_size. Their own tests check them.
         let optional = [
             "klamm_certificate_expiry_seconds",
             "kafka_server_socket_server_metrics_failed_authentication_total",
+            "klamm_max_size_bytes",
+            "klamm_max_size_missed_records",
+            "klamm_max_size_spared_bytes",
             "klamm_share_held",
             "klamm_share_deleted_total",
             "klamm_mirror_problems",

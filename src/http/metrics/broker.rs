@@ -163,7 +163,7 @@ fn max_size(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
     page.gauge("klamm_max_size_spared_bytes", help, report.spared_bytes)?;
     let reaches = report.shortened.iter().map(|(topic, one)| ([("topic", topic.as_str())], one.reach(now).as_secs()));
     page.gauges("klamm_max_size_reach_seconds", "How far back a topic reaches that max_size has shortened", reaches)?;
-    let missed = running.missed_records.recent(now);
+    let missed = services.checks.missed_records.recent(now);
     let missed = missed.iter().map(|(group, topic)| ([("group", group.as_str()), ("topic", topic.as_str())], 1));
     let help = "1 if records were deleted in the last hour that a group with members had not read";
     page.gauges("klamm_max_size_missed_records", help, missed)

@@ -107,7 +107,11 @@ pub(super) fn check_leftovers(StrayFiles { lost_files, strays, truncated }: Stra
     }
     if lost_files > 0 {
         let problem = format!("Files ending in .lost, with data cut from damaged logs: {}.", count(lost_files));
-        findings.push(Harm::Notice.finding("lost_files", problem, "Inspect them, then delete them."));
+        findings.push(Harm::Notice.finding(
+            "lost_files",
+            problem,
+            "List or discard them with klamm cluster set-aside.",
+        ));
     }
     if strays > 0 {
         let problem = format!(

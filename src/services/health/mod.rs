@@ -6,6 +6,7 @@
 pub mod copies;
 mod disk;
 mod listeners;
+mod max_size;
 pub mod shares;
 
 use crate::client::security::ListenerSecurity;
@@ -28,6 +29,8 @@ const SEARCH_INTERVAL_DURING_ALERT: Duration = Duration::from_secs(60);
 /// What a broker checks beside its partitions.
 #[derive(Default)]
 pub struct Checks {
+    /// Filled by the task that watches the groups.
+    pub missed_records: max_size::MissedRecords,
     parts: OnceLock<(Arc<Maintenance>, Listeners)>,
     last_search: Mutex<Option<Search>>,
 }
@@ -64,6 +67,8 @@ impl Checks {
         let broker = &Examined { partitions, image, clock, maintenance, listeners };
         let mut findings = Vec::new();
         findings.extend(disk::check_space(broker));
+        findings.extend(max_size::check_spared(broker));
+        findings.extend(self.missed_records.check(broker));
         findings.extend(disk::check_offline(broker));
         findings.extend(disk::check_damage(broker));
         findings.extend(disk::check_flushes(broker));
