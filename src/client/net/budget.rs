@@ -44,7 +44,14 @@ impl Drop for Waiter<'_> {
 /// A part of the budget, returned on drop.
 #[derive(Debug)]
 pub struct Charge {
-    _permit: OwnedSemaphorePermit,
+    permit: OwnedSemaphorePermit,
+}
+
+impl Charge {
+    /// Returns what exceeds `bytes`.
+    pub(super) fn shrink_to(&mut self, bytes: usize) {
+        drop(self.permit.split(self.permit.num_permits().saturating_sub(bytes.div_ceil(UNIT_BYTES))));
+    }
 }
 
 impl Budget {
@@ -75,7 +82,7 @@ impl Budget {
         let units = u32::try_from(bytes.div_ceil(UNIT_BYTES)).unwrap_or(u32::MAX).min(self.total);
         let _waiter = Waiter::new(&self.waiting);
         let permit = self.units.clone().acquire_many_owned(units).await.expect("the semaphore is never closed");
-        Charge { _permit: permit }
+        Charge { permit }
     }
 
     /// Whether any connection waits for memory.

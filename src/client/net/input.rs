@@ -136,11 +136,12 @@ impl Input {
         }
     }
 
-    /// Whether the incomplete frame is larger than the buffer, or than a new pooled one, and not charged yet. If so, call [`park`](Input::park) before
+    /// Whether the incomplete frame is too large to be read without a charge, and has none. If so, call [`park`](Input::park) before
     /// reading more.
-    pub fn must_be_charged(&self) -> bool {
+    pub fn must_be_charged(&self, budget: &Budget) -> bool {
         let announced = self.length_at(self.start).ok().flatten().unwrap_or(0);
-        announced >= BUFFER_BYTES.min(self.buffer.len()) && announced > self.charged_bytes()
+        let is_large = || announced >= BUFFER_BYTES.min(self.buffer.len()) || budget.is_exhausted();
+        announced > self.charged_bytes().max(SCARCE_BYTES) && is_large()
     }
 
     fn charged_bytes(&self) -> usize {
@@ -223,17 +224,21 @@ impl Input {
             Expects::More => self.length_at(self.start).ok().flatten().unwrap_or(0).max(held),
             Expects::Nothing => held,
         };
-        let is_right = match (&self.charge, expects) {
-            (None, _) => wanted == 0,
-            (Some((_, charged)), Expects::More) => wanted > 0 && *charged >= wanted,
-            (Some((_, charged)), Expects::Nothing) => *charged == wanted,
-        };
-        if !is_right {
-            // Return the old charge first, so that no connection waits for the budget while holding a part of it.
-            self.charge = None;
-            if wanted > 0 {
-                self.charge = Some((budget.charge(wanted).await, wanted));
-                self.begin_arrival();
+        match &mut self.charge {
+            None if wanted == 0 => {}
+            Some((_, charged)) if expects == Expects::More && wanted > 0 && *charged >= wanted => {}
+            // A frame that has arrived keeps its charge. Otherwise all connections could read one, and then queue for the budget.
+            Some((charge, charged)) if held > 0 && wanted == held && *charged + LENGTH_BYTES + SCARCE_BYTES >= held => {
+                *charged = held.min(*charged);
+                charge.shrink_to(held);
+            }
+            _ => {
+                // Return the old charge first, so that no connection waits for the budget while holding a part of it.
+                self.charge = None;
+                if wanted > 0 {
+                    self.charge = Some((budget.charge(wanted).await, wanted));
+                    self.begin_arrival();
+                }
             }
         }
     }
@@ -329,7 +334,7 @@ mod tests {
         server.readable().await.unwrap();
         let budget = Budget::new(100 << 20);
         assert_eq!(input.fill(&mut server, &budget).unwrap(), 4);
-        assert!(input.frame(0).unwrap().is_none() && input.must_be_charged());
+        assert!(input.frame(0).unwrap().is_none() && input.must_be_charged(&budget));
         input.park(Expects::More, &budget).await;
         assert_eq!(input.buffer.capacity(), 4);
     }
@@ -343,12 +348,32 @@ mod tests {
         let mut input = Input::new(1 << 20);
         server.readable().await.unwrap();
         assert_eq!(input.fill(&mut server, &budget).unwrap(), SCARCE_BYTES);
+        assert!(input.must_be_charged(&budget), "small reads must not add up to the whole frame");
         let waited =
             tokio::time::timeout(std::time::Duration::from_millis(20), input.park(Expects::More, &budget)).await;
         assert!(waited.is_err() && input.buffer.capacity() <= SCARCE_BYTES);
         drop(all);
         input.park(Expects::More, &budget).await;
         assert!(input.fill(&mut server, &budget).unwrap() > SCARCE_BYTES);
+    }
+
+    #[tokio::test]
+    async fn a_frame_that_waits_for_its_turn_keeps_its_charge() {
+        let (mut client, mut server) = pair().await;
+        let (budget, mut input) = (Budget::new(1 << 20), Input::new(1 << 20));
+        let frame = [&1_000_000u32.to_be_bytes()[..], &vec![7; 1_000_000]].concat();
+        let writer = tokio::spawn(async move { client.write_all(&frame).await.map(|()| client) });
+        while input.frame(0).unwrap().is_none() {
+            input.park(Expects::More, &budget).await;
+            server.readable().await.unwrap();
+            let _ = input.fill(&mut server, &budget);
+        }
+        tokio::select! {
+            biased;
+            _ = budget.charge(1_000_000) => panic!("the next connection got the memory"),
+            () = input.park(Expects::Nothing, &budget) => {}
+        }
+        writer.await.unwrap().unwrap();
     }
 
     #[tokio::test]

@@ -254,7 +254,7 @@ impl Connection {
         if !had_room || self.muted_until.is_some() {
             return self.wait().await;
         }
-        if self.input.must_be_charged() && self.park(Expects::More).await? == Prepared::NotYet {
+        if self.input.must_be_charged(&self.budget) && self.park(Expects::More).await? == Prepared::NotYet {
             return Ok(());
         }
         match self.input.fill(&mut self.stream, &self.budget) {
