@@ -8,6 +8,7 @@ use crate::frames::{Content, ProduceFrame, Producer};
 use crate::peer::{self, Peer, Recipe};
 use crate::process::{CLEANER_PAUSE, acknowledged_record, new_directory, once};
 use crate::produce::{self, Idempotence, Load};
+use crate::recipes::KAFKA;
 use crate::report::Better::Lower;
 use crate::report::Bound::Value;
 use crate::report::Compared::Median;
@@ -67,7 +68,19 @@ fn age(peer: &Peer) -> Result<()> {
     commit(peer, WEEK_MINUTES * COMMITS_PER_MINUTE * 2 / PARTITIONS as i64, PARTITIONS, 0)?;
     commit(peer, 120 * COMMITS_PER_MINUTE, 2, 1)?;
     std::thread::sleep(CLEANER_PAUSE);
-    Ok(())
+    // In a real week, the thousands of compacted segments would be gone. A start removes those that still wait.
+    for _ in 0..120 {
+        if !has_deleted_files(peer.data()) {
+            return Ok(());
+        }
+        std::thread::sleep(Duration::from_secs(1));
+    }
+    Err("compacted segments were not removed".into())
+}
+
+fn has_deleted_files(data: &Path) -> bool {
+    let list = |path: &Path| std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+    list(data).flat_map(|partition| list(&partition)).any(|file| file.extension().is_some_and(|it| it == "deleted"))
 }
 
 /// Idempotent batches of 4 KB.
@@ -113,8 +126,15 @@ fn start(recipe: &Recipe, data: &Path, topic: &str, offset: i64) -> Result<(Peer
         }
         figures.push(begun.elapsed().as_secs_f64() * 1e3);
         for group in (0..GROUPS).map(|group| format!("group-{group}")) {
-            if admin.committed(&group, TOPIC)? != offset {
-                return Err(format!("{group} has lost its last commit").into());
+            // Apache Kafka first serves the offsets below its high watermark of the last checkpoint.
+            while let found = admin.committed(&group, TOPIC)?
+                && found != offset
+            {
+                if peer.name != KAFKA || begun.elapsed() > Duration::from_secs(300) {
+                    return Err(format!("{group} is at offset {found} instead of {offset}").into());
+                }
+                eprintln!("{group} is at offset {found} instead of {offset}");
+                std::thread::sleep(Duration::from_millis(100));
             }
         }
         figures.push(begun.elapsed().as_secs_f64() * 1e3);
