@@ -9,9 +9,10 @@ use crate::segment::{self, DELETED, ENDINGS};
 use crate::system::allocated_bytes;
 use crate::types::{Offset, TimestampMs};
 use std::collections::HashMap;
-use std::fs::{self, Metadata};
+use std::fs;
+use std::io;
 use std::path::Path;
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The space of a data directory.
 #[derive(Debug, Default)]
@@ -30,7 +31,7 @@ pub struct SegmentUsage {
     /// The offset after its last record.
     pub end: Offset,
     pub bytes: u64,
-    /// When its log file was last written. Producers choose the timestamps of records, so those cannot compare partitions.
+    /// When it got its last record. Producers choose the timestamps of records, so those cannot compare partitions.
     pub written_at: TimestampMs,
 }
 
@@ -39,6 +40,8 @@ struct SegmentFile {
     offset: Offset,
     bytes: u64,
     written_at: TimestampMs,
+    /// Only for a log file, and only on some file systems.
+    created_at: Option<TimestampMs>,
 }
 
 impl DirectoryUsage {
@@ -54,10 +57,17 @@ impl DirectoryUsage {
         let (segments, log_end) = (log.segments.load_full(), log.positions().log_end.offset);
         let ends = segments.iter().skip(1).map(|next| next.base_offset).chain([log_end]);
         let mut all = Vec::from_iter(ends.map(|end| SegmentUsage { end, bytes: 0, written_at: TimestampMs::NONE }));
-        for file in self.files.get(&log.topic_partition().to_string()).into_iter().flatten() {
+        let files = self.files.get(&log.topic_partition().to_string()).map_or(&[][..], Vec::as_slice);
+        for file in files {
             if let Some(at) = segments.partition_point(|segment| segment.base_offset <= file.offset).checked_sub(1) {
                 all[at].bytes += file.bytes;
                 all[at].written_at = all[at].written_at.max(file.written_at);
+            }
+        }
+        // A recovery writes old records again. None of them is younger than the next segment.
+        for (offset, created_at) in files.iter().filter_map(|file| Some((file.offset, file.created_at?))) {
+            if let Ok(next @ 1..) = segments.binary_search_by_key(&offset, |segment| segment.base_offset) {
+                all[next - 1].written_at = all[next - 1].written_at.min(created_at);
             }
         }
         // A segment without files was created after the measurement.
@@ -80,8 +90,11 @@ impl DirectoryUsage {
             if found.is_dir() {
                 self.add(&entry.path(), Some(&name));
             } else if let Some(offset) = ENDINGS.iter().find_map(|ending| segment::parse_file_name(&name, ending)) {
-                let written_at = if name.ends_with(segment::LOG) { modified(&found) } else { TimestampMs::NONE };
-                files.push(SegmentFile { offset, bytes, written_at });
+                let is_log = name.ends_with(segment::LOG);
+                let written_at =
+                    if is_log { time(found.modified()).unwrap_or(TimestampMs(0)) } else { TimestampMs::NONE };
+                let created_at = time(found.created()).filter(|at| is_log && at.0 > 0);
+                files.push(SegmentFile { offset, bytes, written_at, created_at });
             }
         }
         if let Some(directory) = within {
@@ -90,6 +103,6 @@ impl DirectoryUsage {
     }
 }
 
-fn modified(file: &Metadata) -> TimestampMs {
-    TimestampMs(file.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).map_or(0, milliseconds))
+fn time(of_file: io::Result<SystemTime>) -> Option<TimestampMs> {
+    Some(TimestampMs(milliseconds(of_file.ok()?.duration_since(UNIX_EPOCH).ok()?)))
 }
