@@ -108,9 +108,9 @@ impl Maintenance {
     fn compaction_backlog(&self, partition: &Partition) -> Result<Option<CompactionBacklog>, storage::Error> {
         let Some(compaction) = partition.config().compaction else { return Ok(None) };
         let compaction_backlog = partition.log().compaction_backlog(self.partitions.clock.settled())?;
-        Ok(compaction_backlog.filter(|compaction_backlog| {
-            compaction_backlog.is_overdue || compaction_backlog.millionths() > compaction.dirty_millionths_min
-        }))
+        let for_max_size = self.partitions.size_report().and_then(|report| report.dirty_millionths_min());
+        let millionths_min = compaction.dirty_millionths_min.min(for_max_size.unwrap_or(u32::MAX));
+        Ok(compaction_backlog.filter(|backlog| backlog.is_overdue || backlog.millionths() > millionths_min))
     }
 
     /// Cleans a log once, below its `recovery_point`. Returns `false` if that is not possible now.

@@ -30,6 +30,10 @@ const SPARED_MAX: u64 = 80;
 /// Above this, the records that wait for a bucket are uploaded early.
 const FOR_BUCKET_MAX: u64 = 25;
 
+/// Above this part of spared data, the cleaner runs at once, and takes logs of which a tenth is dirty.
+const CLEANS_EARLY_MIN: u64 = 50;
+const EARLY_DIRTY_MILLIONTHS: u32 = 100_000;
+
 /// The topics that a report names.
 const NAMED_MAX: usize = 5;
 /// The time between two log lines about one shortened topic.
@@ -90,6 +94,12 @@ impl PartitionManager {
 }
 
 impl SizeReport {
+    /// How dirty a compacted log must be, if that matters for the limit. While records are refused, no log gets dirtier.
+    pub(super) fn dirty_millionths_min(&self) -> Option<u32> {
+        let is_short = self.spared_bytes > self.max_bytes / 100 * CLEANS_EARLY_MIN;
+        is_short.then_some(if self.is_refusing { 0 } else { EARLY_DIRTY_MILLIONTHS })
+    }
+
     /// The topics with the most spared data and their sizes, for a message.
     pub fn spared_names(&self) -> String {
         let names = self.spared_topics.iter().map(|(topic, bytes)| format!("{topic} ({} MiB)", bytes >> 20));

@@ -133,6 +133,7 @@ async fn flush_due(maintenance: Arc<Maintenance>) {
 async fn clean_logs(maintenance: Arc<Maintenance>) {
     let (mut applied, mut config) =
         (maintenance.partitions().subscribe_applied(), maintenance.partitions().subscribe_config());
+    let mut sizes = maintenance.partitions().subscribe_size_report();
     loop {
         applied.mark_unchanged();
         config.mark_unchanged();
@@ -143,8 +144,17 @@ async fn clean_logs(maintenance: Arc<Maintenance>) {
             thread.await.expect("cleaner threads do not panic");
         }
         let pause = cleaner.map_or(FOREVER, |cleaner| cleaner.backoff.clamp(INTERVAL_MIN, FOREVER));
+        let lacks_space = async {
+            while sizes.changed().await.is_ok() {
+                if sizes.borrow().as_ref().is_some_and(|report| report.dirty_millionths_min().is_some()) {
+                    return;
+                }
+            }
+            std::future::pending().await
+        };
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
+            () = lacks_space, if cleaner.is_some() => {}
             changed = config.changed() => if changed.is_err() { return },
             // The first compacted topic may have been created.
             changed = applied.changed(), if cleaner.is_none() => if changed.is_err() { return },

@@ -43,6 +43,6 @@ pub(super) fn check_spared(broker: &Examined<'_>) -> Option<Finding> {
         "New records are rejected, because those that must be kept fill four fifths of max_size: {}.",
         report.spared_names()
     );
-    let next_step = "Raise max_size, or delete records of these topics.";
+    let next_step = "Raise max_size, or delete records of these topics. Records also stay for an open transaction, or until a bucket has them.";
     Some(Harm::Outage.finding("max_size", problem, next_step).at("topics?sort=-size").failing())
 }

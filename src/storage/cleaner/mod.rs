@@ -280,13 +280,15 @@ impl Log {
     /// (`Cleaner.groupSegmentsBySize`).
     fn group_length(&self, range: &Range, most: usize) -> usize {
         let (config, directory) = (self.config(), self.directory());
+        // The new segment exists beside the old ones, and counts for `max_size`.
+        let bytes_max = segment_bytes(&config).min(self.shared.disk_reserve.size_limit().roll_bytes(self.size_bytes()));
         let (mut bytes, mut index_bytes) = (0, 0);
         let fits = |nth: &usize| {
             let segment = &range.segments[*nth];
             bytes += segment.end();
             index_bytes += segment.path(&directory, segment::INDEX).metadata().map_or(0, |found| found.len());
             let is_indexable = index::relative(range.segments[0].base_offset, range.end_of(*nth)).is_some();
-            bytes <= segment_bytes(&config) && index_bytes <= u64::from(config.segment_index_bytes) && is_indexable
+            bytes <= bytes_max && index_bytes <= u64::from(config.segment_index_bytes) && is_indexable
         };
         (0..most).take_while(fits).count().max(1)
     }

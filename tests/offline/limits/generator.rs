@@ -63,11 +63,13 @@ fn tag(number: usize) -> String {
 }
 
 impl World {
-    fn start(has_three_nodes: bool, bucket: &Path) -> World {
+    fn start(has_three_nodes: bool, has_short_pauses: bool, bucket: &Path) -> World {
         let prepare = |node: Node| {
             // The bucket keeps its deleted parts, so that it shows all that it has had.
             let node = with_backup(node, &format!("file://{}", bucket.display())).env("KLAMM_TIER_DELETE_DELAY", "1h");
-            limited(node).env("KLAMM_TIER_INTERVAL", "500ms").set(["log.cleaner.backoff.ms=200"])
+            // With long pauses, only the shortage starts uploads and compaction.
+            let (interval, backoff_ms) = if has_short_pauses { ("500ms", 200) } else { ("1h", 3_600_000) };
+            limited(node).env("KLAMM_TIER_INTERVAL", interval).set([format!("log.cleaner.backoff.ms={backoff_ms}")])
         };
         let nodes = if has_three_nodes {
             let cluster = Cluster::combined().on_all(COMBINED_SETTINGS);
@@ -242,7 +244,7 @@ fn no_spared_record_goes_and_each_partition_keeps_an_unbroken_end() {
     for seed in (seed()..).take(rounds(2)) {
         println!("KLAMM_TEST_SEED={seed}");
         let (random, bucket) = (&mut Random::new(seed, 0), tempfile::tempdir().unwrap());
-        let mut world = World::start(seed % 2 == 0, bucket.path());
+        let mut world = World::start(seed % 2 == 0, seed % 4 < 2, bucket.path());
         (0..STEPS).for_each(|_| world.step(random));
         world.end_transaction(true);
         world.restart();

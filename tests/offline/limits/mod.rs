@@ -9,7 +9,7 @@ use crate::support::group_member::{GroupMember, HEARTBEAT};
 use crate::support::nodes::klamm;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, commit_request, new_group, produce, set};
-use crate::support::tiered::list_offset;
+use crate::support::tiered::{list_offset, with_backup};
 use crate::support::transactions::abort_commit_and_begin;
 use crate::support::wait_until;
 use kafka_protocol::messages::DeleteRecordsRequest;
@@ -97,6 +97,36 @@ fn records_are_refused_while_too_much_is_spared_and_commits_and_markers_continue
 
     set(client, &kept, "retention.ms", Some("604800000"));
     wait_until("records are accepted", || write(client, &other, 1, 1).is_none());
+}
+
+#[test]
+fn partitions_give_up_their_records_evenly_after_a_kill() {
+    let mut broker = limited(Node::new(1)).start();
+    let topic = Topic::create(&mut broker.client(), 4, &[]);
+    assert_eq!(write(&mut broker.client(), &topic, 4, 22), None);
+    broker.kill();
+    broker.restart();
+    let client = &mut broker.client();
+    assert_eq!(write(client, &topic, 4, 14), None);
+    wait_until("the directory fits", || used_bytes(&broker.data()) <= MAX_BYTES * 9 / 10);
+    let mut starts = [0, 1, 2, 3].map(|partition| list_offset(client, &topic, partition, EARLIEST).unwrap());
+    starts.sort_unstable();
+    assert!(starts[0] > 0 && starts[3] - starts[0] <= 16, "{starts:?}");
+}
+
+#[test]
+fn a_shortage_starts_compaction_and_uploads_at_once() {
+    let bucket = tempfile::tempdir().unwrap();
+    let node = limited(Node::new(1)).set(["log.cleaner.backoff.ms=3600000"]);
+    let broker =
+        with_backup(node, &format!("file://{}", bucket.path().display())).env("KLAMM_TIER_INTERVAL", "1h").start();
+    let client = &mut broker.client();
+    let compacted = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "1")];
+    for topic in [&[][..], &compacted].map(|settings| Topic::create(client, 1, settings)) {
+        for _ in 0..MAX_BYTES * 3 / 2 / MIB {
+            wait_until("records are accepted", || write(client, &topic, 1, 1).is_none());
+        }
+    }
 }
 
 #[test]

@@ -22,7 +22,8 @@ const LOG_PAUSE: Duration = Duration::from_secs(30);
 impl Session {
     /// A backup alone waits for its interval.
     pub(in crate::tier) fn mark_changed(&mut self) {
-        self.is_changed |= self.partition.config().tiering != Tiering::Off || self.partition.needs_seed();
+        let is_urgent = self.partition.urgent_end() > self.partition.backed_up_end();
+        self.is_changed |= self.partition.config().tiering != Tiering::Off || self.partition.needs_seed() || is_urgent;
     }
 
     pub(in crate::tier) fn has_more(&self) -> bool {
