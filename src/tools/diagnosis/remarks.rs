@@ -240,7 +240,7 @@ impl Case<'_> {
             list(topics.iter().take(NAMED_MAX)),
             counted(records.iter().sum::<i64>(), "record")
         );
-        let advice = "If it started there, because auto.offset.reset is latest, it never got them. To read them, stop the consumers, \
+        let advice = "That is normal with auto.offset.reset=earliest. With latest, it never got them: to read them, stop the consumers, \
                       and reset the offsets to the start.";
         (!topics.is_empty()).then(|| remark(Weight::Hint, fact, advice))
     }

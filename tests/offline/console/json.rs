@@ -33,7 +33,7 @@ fn every_page_has_json_whose_fields_are_documented() {
     let (broker, console) =
         start(&format!("[kafka]\n{}\n\"super.users\" = \"User:ANONYMOUS\"", crate::console::permissions::AUTHORIZER));
     let mut old = record("k", r#"{"id": 1}"#, &[("h", "v")]);
-    old.timestamp -= 7_200_000;
+    old.timestamp -= 2 * 86_400_000;
     let topic = topic_with(&broker, "t", vec![old]);
     let mut client = Client::connect(broker.address());
     let group = new_group(&mut client);

@@ -22,8 +22,8 @@ use std::time::Duration;
 
 /// A growing group is reported when its oldest unread record is older than this. Members commit only every few seconds.
 const LAGS: Duration = Duration::from_secs(30);
-/// A group without members is reported when it is this far behind, whether or not its lag grows.
-const ABANDONED: Duration = Duration::from_secs(3600);
+/// A group without members is reported when it is further behind than a nightly job, whether or not its lag grows.
+const ABANDONED: Duration = Duration::from_secs(26 * 3600);
 /// If its coordinator does not report the trend of its lag, a group is reported when it is this far behind.
 const LAGS_WITHOUT_TREND: Duration = Duration::from_secs(300);
 /// Groups or topics that are reported by name.
@@ -131,7 +131,8 @@ fn lagging_groups(groups: &[GroupLag], grows: impl Fn(&GroupId) -> Option<bool>,
     let check = |group| {
         let time = GroupLag::time(group, now).filter(|time| *time > LAGS)?;
         let grows = grows(&group.id);
-        let is_reported = grows.unwrap_or(time > LAGS_WITHOUT_TREND) || group.members == 0 && time > ABANDONED;
+        let is_reported =
+            if group.members == 0 { time > ABANDONED } else { grows.unwrap_or(time > LAGS_WITHOUT_TREND) };
         is_reported.then_some((group, time, grows == Some(true)))
     };
     let mut lagging: Vec<(&GroupLag, Duration, bool)> = groups.iter().filter_map(check).collect();
@@ -183,18 +184,18 @@ mod tests {
             group("growing", 2, minutes),
             group("steady", 2, hours),
             group("growing-but-prompt", 2, Duration::from_secs(5)),
-            group("stopped", 0, minutes),
-            group("<b>", 0, hours),
+            group("growing-until-the-night", 0, hours * 11),
+            group("<b>", 0, hours * 24),
         ];
         let grows = |id: &GroupId| Some(id.as_str().starts_with("growing"));
         assert_eq!(lagging_groups(&groups[..3], |_| None, NOW).len(), 1, "without a trend, only the time counts");
         let found = lagging_groups(&groups, grows, NOW);
         assert_eq!(found.len(), 2, "{found:?}");
         assert!(found[0].problem.starts_with("Group growing is falling behind: 1,200 unread records"), "{found:?}");
-        assert_eq!(found[1].problem, "Group <b> is behind: 1,200 unread records, the oldest written 2 h ago.");
+        assert_eq!(found[1].problem, "Group <b> is behind: 1,200 unread records, the oldest written 2 d ago.");
         assert!(found[1].next_step.starts_with("It has no members. Start its consumers"), "{found:?}");
         assert_eq!(found[1].link.as_deref(), Some("group?id=%3Cb%3E"));
-        let many: Vec<GroupLag> = (0..8).map(|number| group(&number.to_string(), 0, hours)).collect();
+        let many: Vec<GroupLag> = (0..8).map(|number| group(&number.to_string(), 0, hours * 24)).collect();
         let found = lagging_groups(&many, grows, NOW);
         assert_eq!(found.len(), NAMED_MAX + 1);
         assert_eq!(found[NAMED_MAX].problem, "More groups that are falling behind or have no members: 3.");
