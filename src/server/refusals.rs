@@ -189,6 +189,10 @@ impl Refusal<'_> {
                                         message.timestamp.before.max.ms or message.timestamp.after.max.ms."
                 .into(),
             Cause::InvalidBatch => "Update the producer's library, or choose another compression.type there.".into(),
+            // The client has chosen the name.
+            Cause::MissingPermission(_) if resource == "*" => {
+                "Choose another name: in an ACL, this one stands for all.".into()
+            }
             Cause::MissingPermission(operation) => {
                 let user = quoted(short(self.principal.name()));
                 let value =
