@@ -126,14 +126,13 @@ fn start(recipe: &Recipe, data: &Path, topic: &str, offset: i64) -> Result<(Peer
         }
         figures.push(begun.elapsed().as_secs_f64() * 1e3);
         for group in (0..GROUPS).map(|group| format!("group-{group}")) {
-            // Apache Kafka first serves the offsets below its high watermark of the last checkpoint.
+            // Apache Kafka has returned another offset shortly after a start. Its time includes the wait for the right one.
             while let found = admin.committed(&group, TOPIC)?
                 && found != offset
             {
                 if peer.name != KAFKA || begun.elapsed() > Duration::from_secs(300) {
                     return Err(format!("{group} is at offset {found} instead of {offset}").into());
                 }
-                eprintln!("{group} is at offset {found} instead of {offset}");
                 std::thread::sleep(Duration::from_millis(100));
             }
         }
