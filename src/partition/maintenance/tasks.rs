@@ -146,7 +146,8 @@ async fn clean_logs(maintenance: Arc<Maintenance>) {
         let pause = cleaner.map_or(FOREVER, |cleaner| cleaner.backoff.clamp(INTERVAL_MIN, FOREVER));
         let lacks_space = async {
             while sizes.changed().await.is_ok() {
-                if sizes.borrow().as_ref().is_some_and(|report| report.dirty_millionths_min().is_some()) {
+                if maintenance.partitions().size_report().is_some_and(|report| report.dirty_millionths_min().is_some())
+                {
                     return;
                 }
             }
