@@ -13,7 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The granularity of the budget in bytes.
 const UNIT_BYTES: usize = 1024;
-/// A pooled buffer is allowed for so much of the budget. It has a quarter of that, and grows for larger requests.
+/// The budget for each pooled buffer. A new buffer has a quarter of this size, and grows for larger requests.
 const BYTES_PER_BUFFER: usize = 2 << 20;
 const BUFFERS_MIN: usize = 32;
 
@@ -48,7 +48,7 @@ pub struct Charge {
 }
 
 impl Charge {
-    /// Returns what exceeds `bytes`.
+    /// Releases the part of the charge that exceeds `bytes`.
     pub(super) fn shrink_to(&mut self, bytes: usize) {
         drop(self.permit.split(self.permit.num_permits().saturating_sub(bytes.div_ceil(UNIT_BYTES))));
     }

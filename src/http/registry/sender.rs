@@ -1,4 +1,4 @@
-//! The rights of whoever sends a request to the registry, and the way to those that are missing.
+//! The permissions of a registry client, and the commands that grant the missing ones.
 //!
 //! Invariant: the logins of a read-only console delete and configure nothing, unless the ACLs of the same user allow it.
 
@@ -48,7 +48,7 @@ impl Sender {
                     .into(),
             );
         }
-        // Whoever names a subject must not get an administrator to give away all topics or all schemas.
+        // The client chooses the name, so the suggested command must never grant access to all topics or all schemas.
         if topic == "*" || (topic == SCHEMAS_TOPIC && *right == Right::Write) {
             return error;
         }

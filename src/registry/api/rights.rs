@@ -3,7 +3,7 @@
 //! Invariants:
 //! * the ACLs of topic `T` decide about `T-key` and `T-value`. Another subject counts as a topic with its own name;
 //! * the rights on `_schemas` cover those other subjects too, and the settings of contexts;
-//! * whoever may read a version may read the versions that it refers to, directly or not.
+//! * read access to a version includes the versions that it refers to, directly or indirectly.
 
 use super::{Call, Right};
 use crate::Error;
@@ -32,7 +32,7 @@ impl<'a> Call<'a> {
         self.allows(Right::Describe, &version.subject) || self.readable_references().contains(&version.place())
     }
 
-    /// The version that `find` selects in a subject. Whoever may read only a part of the subject learns nothing about the rest.
+    /// The version that `find` selects in a subject. Reveals nothing about versions that the client may not read.
     pub(super) fn read(
         &self,
         subject: &Subject,

@@ -18,7 +18,7 @@ impl MissedRecords {
         self.0.lock().insert((group.clone(), topic.clone()), now).is_none()
     }
 
-    /// Those of the last hour. Forgets the others.
+    /// Returns the losses of the last hour, and removes older ones.
     pub fn recent(&self, now: TimestampMs) -> Vec<(GroupId, TopicName)> {
         let mut all = self.0.lock();
         all.retain(|_, seen_at| now.0.saturating_sub(seen_at.0) < REPORTED_MS);

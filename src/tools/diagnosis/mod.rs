@@ -34,16 +34,16 @@ pub struct Remark {
     pub record: Option<(Partition, i64)>,
 }
 
-/// Who needs a remark.
+/// How important a remark is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Weight {
-    /// Everybody: it is a finding of this kind.
+    /// Also reported as a finding of this kind.
     Alarm(&'static str),
-    /// Everybody who looks at the group's lag.
+    /// Affects how the group's lag should be read.
     Warning,
-    /// Somebody who asks about this group. It can be intended.
+    /// May explain a problem, but can also be intended.
     Hint,
-    /// Somebody who wants the figures in words.
+    /// Describes the group's figures in words.
     Summary,
 }
 
