@@ -51,8 +51,12 @@ pub(super) fn keep(buffer: Vec<u8>, ticket: Ticket) {
     if buffer.len() > KEPT_BUFFER_BYTES {
         return;
     }
-    let Some(colder) = WARM.with_borrow_mut(|warm| warm.replace((buffer, ticket))) else { return };
-    let mut shared = SHARED.lock();
+    if let Some(colder) = WARM.with_borrow_mut(|warm| warm.replace((buffer, ticket))) {
+        share(&mut SHARED.lock(), colder);
+    }
+}
+
+fn share(shared: &mut Vec<Pooled>, colder: Pooled) {
     if shared.iter().map(|(buffer, _)| buffer.len()).sum::<usize>() + colder.0.len() <= SHARED_BYTES {
         shared.push(colder);
     }
@@ -64,17 +68,20 @@ mod tests {
 
     #[test]
     fn the_pool_stays_small_however_many_threads_read() {
-        let held = || SHARED.lock().iter().map(|(buffer, _)| buffer.len()).sum::<usize>();
-        let take = || take(usize::MAX).unwrap();
-        for _ in 0..8 {
-            std::thread::scope(|scope| {
-                scope.spawn(|| [(); 6].map(|()| take()).map(|(buffer, ticket)| keep(buffer, ticket)));
-            });
-            assert!(held() <= SHARED_BYTES, "{}", held());
+        let mut shared = Vec::new();
+        for count in 1..=48 {
+            share(&mut shared, (vec![0; BUFFER_BYTES], take(usize::MAX).unwrap().1));
+            let held: usize = shared.iter().map(|(buffer, _)| buffer.len()).sum();
+            assert_eq!(held, SHARED_BYTES.min(count * BUFFER_BYTES));
         }
+    }
+
+    #[test]
+    fn a_thread_reuses_its_own_buffer_first_unless_that_has_grown_too_large() {
+        let take = || take(usize::MAX).unwrap();
         for (bytes, (_, ticket)) in [(BUFFER_BYTES + 1, take()), (KEPT_BUFFER_BYTES + 1, take())] {
             keep(vec![0; bytes], ticket);
         }
-        assert_eq!(take().0.len(), BUFFER_BYTES + 1, "the thread's own buffer is reused first");
+        assert_eq!(take().0.len(), BUFFER_BYTES + 1);
     }
 }
