@@ -18,7 +18,7 @@ maintenance: false
 image:
   # Where you have pushed the image for production.
   repository: localhost/klamm
-  tag: 0.3.0
+  tag: 0.4.0
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 

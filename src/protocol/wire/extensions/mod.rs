@@ -80,15 +80,15 @@ extensions! {
     /// Response to a request for no topics: the ids of the brokers that do not answer this one's probes, with four bytes each
     FAILED_LINKS_TAG = 10_008, DescribeLogDirs, "Describe", "0.3.0";
     /// In a probe of another broker: the request for a lease, and its response, in JSON
-    LEASE_TAG = 10_010, Fetch, "ClusterAction", "unreleased";
+    LEASE_TAG = 10_010, Fetch, "ClusterAction", "0.4.0";
     /// Request: the broker's time. Response, in a cluster of three nodes or more: the ids and times of other nodes. Both in JSON
-    CLOCKS_TAG = 10_011, BrokerHeartbeat, "ClusterAction", "unreleased";
+    CLOCKS_TAG = 10_011, BrokerHeartbeat, "ClusterAction", "0.4.0";
     /// Request, after `klamm cluster recover`: the topic ids and partitions of which the sender has unassigned copies, in JSON
-    COPIES_TAG = 10_012, AlterPartition, "ClusterAction", "unreleased";
+    COPIES_TAG = 10_012, AlterPartition, "ClusterAction", "0.4.0";
     /// Request: the copy from which the broker starts (`BackupStamp` or null). Response: why it does not fit the others. Both in JSON
-    BACKUP_TAG = 10_013, BrokerRegistration, "ClusterAction", "unreleased";
+    BACKUP_TAG = 10_013, BrokerRegistration, "ClusterAction", "0.4.0";
     /// Response to a probe of another broker: how long the disk takes, and whether the broker stays out of ISRs because of that, in JSON
-    DISK_TAG = 10_014, Fetch, "ClusterAction", "unreleased";
+    DISK_TAG = 10_014, Fetch, "ClusterAction", "0.4.0";
     /// Query about mirrors (`mirror::query`)
     MIRROR_TAG = 10_030, DescribeLogDirs, "Describe; also Alter to check a source", "0.3.0";
     /// Request, for each topic: empty. A mirror extends its own topic. The field prevents mistakes, and replaces no permission
@@ -96,13 +96,13 @@ extensions! {
     /// Query about the bucket (`tier::query`)
     TIER_TAG = 10_040, DescribeLogDirs, "Describe or ClusterAction for a report, ClusterAction to vouch, Alter to flush or claim", "0.3.0";
     /// Query about damage, records that were set aside, and other findings of a broker (`recovery::query`)
-    RECOVERY_TAG = 10_050, DescribeLogDirs, "Describe for findings, ClusterAction for a check; otherwise Alter, and Read, Write or Delete on the topic", "unreleased";
+    RECOVERY_TAG = 10_050, DescribeLogDirs, "Describe for findings, ClusterAction for a check; otherwise Alter, and Read, Write or Delete on the topic", "0.4.0";
     /// A request to the schema registry (`RestRequest`)
-    REGISTRY_TAG = 10_060, DescribeLogDirs, "that of its subject", "unreleased";
+    REGISTRY_TAG = 10_060, DescribeLogDirs, "that of its subject", "0.4.0";
     /// Records for `_schemas`, if it ends at an offset (`ConditionalAppend`)
-    SCHEMA_APPEND_TAG = 10_061, DescribeLogDirs, "ClusterAction", "unreleased";
+    SCHEMA_APPEND_TAG = 10_061, DescribeLogDirs, "ClusterAction", "0.4.0";
     /// Query about the progress of groups, and about connected clients (`applications::query`)
-    APPLICATIONS_TAG = 10_070, DescribeLogDirs, "Describe on the group and its topics; for clients, on the cluster", "unreleased";
+    APPLICATIONS_TAG = 10_070, DescribeLogDirs, "Describe on the group and its topics; for clients, on the cluster", "0.4.0";
 }
 
 #[cfg(test)]
