@@ -182,6 +182,11 @@ impl Verifier {
         self.directories.keys()
     }
 
+    /// The directory of one of these partitions.
+    pub fn directory_of(&self, partition: &TopicPartition) -> &Path {
+        &self.directories[partition]
+    }
+
     /// Verifies everything that does not belong to a single partition.
     pub fn verify_directory(&self, on_event: &mut dyn FnMut(VerifierEvent<'_>)) -> VerifierSummary {
         let mut reporter = Reporter::new(&self.path, on_event);

@@ -1,4 +1,4 @@
-//! `klamm log`: inspects the logs of a data directory without a broker. This file implements `klamm log verify`.
+//! `klamm log`: inspects the logs of a data directory without a broker. This file implements `verify` and `reindex`.
 //!
 //! Invariants:
 //! * `verify` changes nothing, and refuses a directory that a broker is using;
@@ -8,7 +8,10 @@
 mod dump;
 
 use super::{FAILED, USAGE, fail};
-use crate::storage::{StoredMetadata, Verifier, VerifierEvent, VerifierSummary};
+use crate::output::report_done;
+use crate::owner::warn_root;
+use crate::storage::{StoredMetadata, Verifier, VerifierEvent, VerifierSummary, distrust_indexes};
+use crate::types::text::counted;
 use crate::types::{ClusterId, TopicId, TopicPartition};
 use clap::{Args, Subcommand};
 use klamm_config::{BrokerConfig, Environment, Flags};
@@ -32,6 +35,8 @@ pub(super) struct Arguments {
 enum Command {
     /// Verify the logs in the data directory of a stopped broker.
     Verify(Verify),
+    /// Make the next start of a stopped broker rebuild the indexes of its logs.
+    Reindex(Reindex),
     /// List the record batches of segments, with their offsets, sizes and checksum results.
     Inspect(dump::Inspect),
     /// Print the records of segments.
@@ -53,10 +58,20 @@ struct Verify {
     names: Vec<String>,
 }
 
+#[derive(Args, Clone, Debug, PartialEq, Eq)]
+struct Reindex {
+    /// Data directory of the broker.
+    directory: PathBuf,
+    /// Rebuild only those of these topics or partitions (orders, orders-0).
+    #[arg(value_name = "TOPIC[-PARTITION]")]
+    names: Vec<String>,
+}
+
 /// Runs `klamm log`.
 pub(super) fn run(arguments: &Arguments) -> ExitCode {
     let outcome = match &arguments.command {
         Command::Verify(arguments) => verify(arguments),
+        Command::Reindex(arguments) => reindex(arguments),
         Command::Inspect(arguments) => return dump::inspect(arguments),
         Command::Cat(arguments) => return dump::cat(arguments),
     };
@@ -89,6 +104,18 @@ fn verify(arguments: &Verify) -> Result<ExitCode, String> {
     out.print(&table(&rows, &total));
     out.finish()?;
     Ok(if total.problems == 0 { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
+}
+
+fn reindex(Reindex { directory, names }: &Reindex) -> Result<ExitCode, String> {
+    // It keeps brokers from starting.
+    let verifier = Verifier::open(directory).map_err(|error| error.to_string())?;
+    let selected = select(&verifier, names)?;
+    warn_root(directory);
+    for partition in &selected {
+        distrust_indexes(verifier.directory_of(partition)).map_err(|error| error.to_string())?;
+    }
+    report_done(format_args!("the next start rebuilds the indexes of {}", counted(selected.len(), "partition")));
+    Ok(ExitCode::SUCCESS)
 }
 
 fn directory_and_names(arguments: &Verify) -> Result<(PathBuf, &[String]), String> {

@@ -19,7 +19,7 @@ use std::fs::File;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-const FILE_NAME: &str = "klamm.dated";
+pub(crate) const FILE_NAME: &str = "klamm.dated";
 /// A smaller log gets no file: reading it once after each start costs little.
 const SAVED_BYTES_MIN: u64 = 16 << 20;
 

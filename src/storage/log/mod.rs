@@ -14,7 +14,7 @@
 //!
 //! Called by `partition`. Appends and reads run inline; [`Log::flush`] and maintenance run where blocking is allowed.
 
-mod age;
+pub(crate) mod age;
 mod append_state;
 pub(super) mod appender;
 pub(super) mod cleanable;

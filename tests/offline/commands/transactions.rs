@@ -99,3 +99,31 @@ fn a_transaction_that_the_user_may_not_describe_is_not_surely_hanging() {
     let abort = format!("klamm txn abort {} 0 --producer-id {} --dry-run 2>&1", topic.name.as_str(), producer.id.0);
     assert!(shell.output(&abort).contains("may still be committed"));
 }
+
+#[test]
+fn reindex_restores_a_transaction_index_that_was_lost_before_it_had_a_checksum() {
+    let mut broker = Broker::start_ours(&[]);
+    let (shell, data) = (Shell::new(broker.address()), broker.data());
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    abort_commit_and_begin(&mut client, &topic);
+    let (name, reindex) = (topic.name.as_str(), format!("klamm log reindex '{}'", data.display()));
+    shell.fails(&reindex, 2, "in use");
+    broker.stop();
+    // As an earlier version would have left it: the recovery points have no checksum either.
+    let directory = data.join(format!("{name}-0"));
+    shell.output(&format!(
+        "cd '{}' && rm *.txnindex klamm.checksums && sed -i \"/__klamm_checksum/d; 2s/.*/$(($(sed -n 2p ../recovery-point*) - 1))/\" ../recovery-point*",
+        directory.display()
+    ));
+    let consume = |broker: &Broker| {
+        Shell::new(broker.address()).output(&format!("klamm consume {name} --exit -X isolation.level=read_committed"))
+    };
+    broker.restart();
+    assert_eq!(consume(&broker), "aborted\ncommitted\n");
+    broker.stop();
+    shell.fails(&format!("{reindex} missing"), 2, "no topic or partition 'missing'");
+    shell.output(&format!("{reindex} {name}"));
+    broker.restart();
+    assert_eq!(consume(&broker), "committed\n");
+}
