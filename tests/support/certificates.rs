@@ -30,7 +30,12 @@ impl NodeCertificates {
 
     /// Replaces `node.pem` by one for loopback that is valid for this number of days.
     pub fn renew(&self, days: u32) {
-        self.1.sign_broker(&self.path().join("node.pem"), days);
+        self.renew_file("node.pem", days);
+    }
+
+    /// The same for another file, for a node with a certificate of its own.
+    pub fn renew_file(&self, name: &str, days: u32) {
+        self.1.sign_broker(&self.path().join(name), days);
     }
 
     pub fn path(&self) -> &Path {

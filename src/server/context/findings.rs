@@ -1,6 +1,7 @@
 //! Gathers the inputs of a broker's findings from its services.
 
 use super::Services;
+use crate::kraft::liveness::Leases;
 use crate::types::Finding;
 use klamm_services::health::copies::{check_bucket, check_mirror};
 use klamm_services::recovery::LocalData;
@@ -19,6 +20,7 @@ impl Services {
                 .is_some_and(|health| health.disk_status(self.partitions.disk()).has_given_way),
             unreachable: self.link_faults().unreachable.iter().map(|broker| broker.0).collect(),
             checks: self.checks.clone(),
+            controller_certificates: self.membership.leases().map(Leases::controller_certificates).unwrap_or_default(),
             of_services,
         }
     }

@@ -5,7 +5,7 @@ use crate::client::security::ListenerSecurity;
 use crate::config::BrokerConfig;
 use crate::recovery::query::RestartObstacles;
 use crate::types::text::{counted, duration};
-use crate::types::{Finding, Harm, TimestampMs};
+use crate::types::{BrokerId, Finding, Harm, TimestampMs};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -16,13 +16,28 @@ pub(super) fn check_certificates(broker: &Examined<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for security in broker.listeners {
         let (listener, Some(tls)) = (&security.name, &security.tls) else { continue };
-        findings.extend(expiry(listener, tls.expires_at(), broker.clock.now()));
+        findings.extend(expiry(&format!("listener {listener}"), tls.expires_at(), broker.clock.now()));
         findings.extend(tls.reload_error().map(|error| {
             let problem = format!("The changed certificate files of listener {listener} cannot be used: {error}.");
             Harm::Risk.finding("certificate_files", problem, "Correct them before the broker restarts.")
         }));
     }
     findings
+}
+
+/// Reports the certificates of nodes that are only controllers, from the times at which they expire.
+pub(crate) fn check_controllers(ends: &[(BrokerId, TimestampMs)], now: TimestampMs) -> Vec<Finding> {
+    ends.iter().filter_map(|(node, end)| expiry(&format!("controller {node}"), system_time(*end), now)).collect()
+}
+
+/// The same as obstacles to the restart of any node.
+pub(crate) fn controller_obstacles(ends: &[(BrokerId, TimestampMs)], now: TimestampMs) -> Vec<String> {
+    let expired = ends.iter().filter(|(_, end)| *end <= now);
+    expired
+        .map(|(node, _)| {
+            format!("the certificate of controller {node} has expired, so nodes cannot connect to it again")
+        })
+        .collect()
 }
 
 pub(super) fn check_logins(broker: &Examined<'_>) -> Vec<Finding> {
@@ -60,10 +75,10 @@ pub(super) fn restart_obstacles(
 }
 
 /// Reports a certificate that has expired or will expire soon.
-fn expiry(listener: &str, expires_at: SystemTime, now: TimestampMs) -> Option<Finding> {
+fn expiry(owner: &str, expires_at: SystemTime, now: TimestampMs) -> Option<Finding> {
     let finding = |harm: Harm, when: String| {
-        let problem = format!("The certificate of listener {listener} {when}.");
-        harm.finding("certificate", problem, "Replace the certificate's file. The broker needs no restart.")
+        let problem = format!("The certificate of {owner} {when}.");
+        harm.finding("certificate", problem, "Replace the certificate's file. The node needs no restart.")
     };
     match system_time(now).duration_since(expires_at) {
         Ok(age) => {
@@ -90,8 +105,9 @@ mod tests {
     fn expired_and_soon_expiring_certificates_are_reported() {
         let day = Duration::from_secs(86_400);
         let now = UNIX_EPOCH + Duration::from_millis(NOW.0 as u64);
-        let expiry =
-            |expires_at| expiry("TLS", expires_at, NOW).map(|found| (found.harm, found.problem, found.fails_health));
+        let expiry = |expires_at| {
+            expiry("listener TLS", expires_at, NOW).map(|found| (found.harm, found.problem, found.fails_health))
+        };
         let expired = "The certificate of listener TLS expired 3 d ago, so clients reject it.";
         assert_eq!(expiry(now - 3 * day), Some((Harm::Outage, expired.into(), true)));
         let soon = "The certificate of listener TLS expires in 2 d.";

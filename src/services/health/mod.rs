@@ -5,7 +5,7 @@
 
 pub mod copies;
 mod disk;
-mod listeners;
+pub(crate) mod listeners;
 mod max_size;
 pub mod shares;
 
@@ -15,10 +15,10 @@ use crate::partition::{Maintenance, PartitionManager};
 use crate::recovery::query::RestartObstacles;
 use crate::runtime::Clock;
 use crate::storage::StrayFiles;
-use crate::types::Finding;
+use crate::types::{Finding, TimestampMs};
 use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::Instant;
 
 /// Leftovers usually appear at the start, and a search reads every directory.
@@ -85,6 +85,13 @@ impl Checks {
     pub fn restart_obstacles(&self, partitions: &PartitionManager, clock: &Clock) -> RestartObstacles {
         let listeners = self.parts.get().map_or(&[][..], |(_, listeners)| listeners);
         listeners::restart_obstacles(listeners, &partitions.config(), clock.now())
+    }
+
+    /// When the certificate of a listener expires, if it has one.
+    pub fn certificate_end(&self, listener: &str) -> Option<TimestampMs> {
+        let security = self.parts.get()?.1.iter().find(|security| security.name == listener)?;
+        let end = security.tls.as_ref()?.expires_at().duration_since(UNIX_EPOCH).unwrap_or_default();
+        Some(TimestampMs(end.as_millis() as i64))
     }
 
     /// The files that were set aside in the data directory, from a recent search. Can block on the disk.

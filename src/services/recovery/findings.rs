@@ -1,9 +1,10 @@
 //! Collects what only this broker can see, for the console and `klamm cluster health`.
 
 use super::LocalData;
-use super::query::{Findings, Obstacle};
+use super::query::{Findings, Obstacle, RestartObstacles};
 use super::spares::list_settled;
 use crate::client::admin::partition_key;
+use crate::health::listeners;
 use crate::partition::{ActiveProducer, Partition, Suspension};
 use crate::record::HEADER_BYTES;
 use crate::runtime::SyncTimes;
@@ -39,7 +40,7 @@ impl LocalData {
             slow_sync_ms: self.slow_sync().map(|time| time.as_millis() as u64),
             unreachable: self.unreachable.clone(),
             list: self.finding_list(),
-            restart_obstacles: self.checks.restart_obstacles(&self.partitions, &self.clock),
+            restart_obstacles: self.restart_obstacles(),
             ..Findings::default()
         };
         let is_full = self.partitions.lacks_space();
@@ -63,8 +64,16 @@ impl LocalData {
     /// [`Findings::list`]. Blocks on the disk.
     pub fn finding_list(&self) -> Vec<Finding> {
         let mut list = self.checks.run(&self.partitions, &self.image, &self.clock);
+        list.extend(listeners::check_controllers(&self.controller_certificates, self.clock.now()));
         list.extend_from_slice(&self.of_services);
         list
+    }
+
+    /// Why a node could not rejoin the cluster after a restart.
+    pub fn restart_obstacles(&self) -> RestartObstacles {
+        let mut obstacles = self.checks.restart_obstacles(&self.partitions, &self.clock);
+        obstacles.any_node.extend(listeners::controller_obstacles(&self.controller_certificates, self.clock.now()));
+        obstacles
     }
 
     fn slow_sync(&self) -> Option<Duration> {

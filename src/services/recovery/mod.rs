@@ -14,7 +14,9 @@ use crate::record::BatchView;
 use crate::runtime::logging::info;
 use crate::runtime::{Clock, on_blocking_pool, spawn};
 use crate::storage::{self, Excerpt, LogFiles, SetAside, SetAsideKind};
-use crate::types::{BrokerId, Finding, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use crate::types::{
+    BrokerId, Finding, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId, TopicName, TopicPartition,
+};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::json;
 use bytes::Bytes;
@@ -40,6 +42,8 @@ pub struct LocalData {
     /// The brokers that do not answer its probes.
     pub unreachable: Vec<i32>,
     pub checks: Arc<Checks>,
+    /// When the certificates of the nodes that are only controllers expire.
+    pub controller_certificates: Vec<(BrokerId, TimestampMs)>,
     /// The findings of its other services, such as mirrors.
     pub of_services: Vec<Finding>,
 }

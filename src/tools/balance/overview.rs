@@ -181,6 +181,9 @@ impl Overview {
         for (broker, found) in &self.rejoin_obstacles {
             obstacles.extend(found.any_node.iter().chain(found.this_node.iter().filter(|_| *broker == id)).cloned());
         }
+        // Each broker reports the certificates of the controllers.
+        let mut seen = BTreeSet::new();
+        obstacles.retain(|obstacle| seen.insert(obstacle.clone()));
         let (own, others): (Vec<_>, Vec<_>) = self.voters().iter().partition(|voter| voter.replica_id.0 == id);
         // A node that has just stopped still counts as caught up. Its broker is fenced sooner.
         let brokers = self.known_brokers();

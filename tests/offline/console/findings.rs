@@ -2,7 +2,7 @@
 
 use crate::console::cluster::start_with_console;
 use crate::support::certificates::NodeCertificates;
-use crate::support::cluster::{Cluster, concurrently};
+use crate::support::cluster::{CONTROLLER, Cluster, concurrently};
 use crate::support::console::Console;
 use crate::support::programs::shell::Shell;
 use crate::support::wait_until;
@@ -62,4 +62,32 @@ fn an_expiring_certificate_is_a_note_and_an_expired_one_fails_health_and_prevent
     }
     assert!(console.json("/cluster")["nodes"][1]["restart_obstacle"].as_str().unwrap().contains("has expired"));
     assert_eq!(console.get("/readyz").0, 200);
+}
+
+#[test]
+fn the_certificate_of_a_node_that_is_only_a_controller_is_reported_until_it_is_replaced() {
+    let certificates = NodeCertificates::new();
+    let own = format!("ssl.keystore.location={}/controller.pem", certificates.path().display());
+    certificates.renew_file("controller.pem", 3);
+    let cluster = Cluster::separate()
+        .on_all(certificates.settings())
+        .on_all(["listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT"])
+        .on_brokers(["controller.listener.names=CONTROLLER"])
+        .on_controllers([own]);
+    let controller = cluster.node(CONTROLLER).start();
+    let (broker, console) = start_with_console(cluster.node(1));
+    let shell = Shell::new(broker.address());
+    let problem = wait_for_kind(&console, "certificate")["problem"].to_string();
+    assert!(problem.contains(&format!("The certificate of controller {CONTROLLER} expires in 2 d")), "{problem}");
+
+    let expired = format!("certificate of controller {CONTROLLER} expired");
+    certificates.renew_file("controller.pem", 0);
+    controller.signal(Signal::HUP);
+    wait_until(&expired, || shell.run("klamm cluster health").output.contains(&expired));
+    let refused = shell.run("klamm cluster ready-to-restart 1");
+    assert!(refused.code == Some(1) && refused.output.contains("has expired"), "{}", refused.output);
+
+    certificates.renew_file("controller.pem", 90);
+    controller.signal(Signal::HUP);
+    wait_until("the finding is gone", || !console.get("/").1.contains("The certificate of"));
 }

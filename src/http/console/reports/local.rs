@@ -37,7 +37,10 @@ pub(super) fn build(running: &RunningBroker, query: &Query) -> Report {
     }
     if query.restart {
         let services = &running.context.services;
-        report.restart_obstacles = services.checks.restart_obstacles(&services.partitions, &services.clock);
+        report.restart_obstacles = match &services.broker {
+            Some(broker) => broker.local_data(Vec::new()).restart_obstacles(),
+            None => services.checks.restart_obstacles(&services.partitions, &services.clock),
+        };
     }
     report
 }

@@ -5,7 +5,7 @@ use super::messages::{LeaseRequest, LeaseResponse};
 use crate::liveness::{Liveness, decode, encode};
 use crate::metadata::Published;
 use crate::quorum::Quorum;
-use crate::types::{BrokerId, Offset};
+use crate::types::{BrokerId, Offset, TimestampMs};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
@@ -32,9 +32,10 @@ impl Grantor {
     }
 
     /// The response to an encoded request. It is empty if that is malformed, or not from a registered process.
-    pub fn answer(&self, request: &[u8]) -> Bytes {
+    pub fn answer(&self, request: &[u8], certificate_end: Option<TimestampMs>) -> Bytes {
         let response = decode(request).and_then(|request| self.respond(&request));
-        response.map(|response| encode(&[], &response)).unwrap_or_default()
+        let certificate_end_ms = certificate_end.map(|end| end.0);
+        response.map(|response| encode(&[], &LeaseResponse { certificate_end_ms, ..response })).unwrap_or_default()
     }
 
     /// Lets the successors of a broker lead at once, because its process has ended.

@@ -108,6 +108,7 @@ impl Grants {
             dead: those(&|holder| holder.is_dead),
             voters: self.voters.clone(),
             has_unapplied: stored_end > end,
+            certificate_end_ms: None,
         })
     }
 

@@ -8,9 +8,10 @@ use crate::liveness::{decode, encode};
 use crate::membership::ClusterMembership;
 use crate::metadata::Broker;
 use crate::peers::Proof;
-use crate::types::{Offset, TimestampMs, TopicId};
+use crate::types::{BrokerId, Offset, TimestampMs, TopicId};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -30,6 +31,8 @@ pub struct Leases {
     /// The same for the other brokers.
     pub(in crate::liveness) brokers_due: Notify,
     responded: Notify,
+    /// From the last response of each grantor.
+    certificate_ends: Mutex<BTreeMap<BrokerId, Option<TimestampMs>>>,
 }
 
 impl Leases {
@@ -44,6 +47,7 @@ impl Leases {
             voters_due: Notify::new(),
             brokers_due: Notify::new(),
             responded: Notify::new(),
+            certificate_ends: Mutex::default(),
         };
         leases.publish();
         Arc::new(leases)
@@ -52,6 +56,14 @@ impl Leases {
     /// This node as the grantor of other brokers' leases.
     pub fn grantor(&self) -> &Grantor {
         &self.grantor
+    }
+
+    /// When the certificates of the voters that are no brokers expire, as far as they have reported that.
+    pub fn controller_certificates(&self) -> Vec<(BrokerId, TimestampMs)> {
+        let (voters, image) = (self.member.published().voters(), self.member.image());
+        let ends = self.certificate_ends.lock();
+        let only_controllers = voters.iter().filter(|id| !image.brokers.contains_key(id));
+        only_controllers.filter_map(|id| Some((*id, (*ends.get(id)?)?))).collect()
     }
 
     /// Records that this broker has given up the partitions that it has lost before `end`, and reports that to their successors.
@@ -86,6 +98,7 @@ impl Leases {
     pub(in crate::liveness) fn record(&self, response: &[u8], sent_at: TimestampMs) -> bool {
         let Some(response) = decode::<LeaseResponse>(response) else { return false };
         let is_complete = response.is_granted && !response.has_unapplied;
+        self.certificate_ends.lock().insert(response.node, response.certificate_end_ms.map(TimestampMs));
         self.held.lock().record(response, sent_at);
         self.renew_locally();
         is_complete

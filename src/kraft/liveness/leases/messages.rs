@@ -27,4 +27,7 @@ pub(super) struct LeaseResponse {
     pub(super) voters: Vec<Vec<BrokerId>>,
     /// Whether the grantor's log continues after `offset`, possibly with an election.
     pub(super) has_unapplied: bool,
+    /// When the certificate of the grantor's listener expires, in milliseconds since 1970. No tool can ask a controller for that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) certificate_end_ms: Option<i64>,
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 pub(super) fn respond(services: &Services, call: &Call<'_>, request: &Request, out: &mut Outgoing) -> Option<()> {
     let lease = request.lease.as_ref().filter(|_| request.topics.is_empty())?;
     call.authorize(Operation::ClusterAction, Resource::Cluster).ok()?;
-    let lease = services.membership.leases()?.grantor().answer(lease);
+    let lease = services.membership.leases()?.grantor().answer(lease, None);
     services.partitions.follower_fetches().record(BrokerId(request.replica_id), Duration::ZERO);
     let disk = json::encode(&services.membership.peer_health()?.disk_status(services.partitions.disk()));
     let response =
