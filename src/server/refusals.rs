@@ -241,6 +241,17 @@ mod tests {
         assert_eq!(refusals.findings(), []);
     }
 
+    #[test]
+    fn no_remedy_grants_a_permission_on_all_groups() {
+        let (principal, host) = (&Principal::user("ada"), IpAddr::from([127, 0, 0, 1]));
+        let cause = Cause::MissingPermission(Operation::Read);
+        let remedy = |group| {
+            Refusal { resource: Resource::Group(group), cause, detail: "", client_id: "app", principal, host }.remedy()
+        };
+        assert_eq!(remedy("g"), "To allow it, run `klamm acl create --user=ada --operation=read --group=g`.");
+        assert!(!remedy("*").contains("klamm acl"), "{}", remedy("*"));
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_flood_of_names_is_bounded_in_memory_lines_and_findings() {
         let refusals = Refusals::default();
