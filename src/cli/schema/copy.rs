@@ -169,8 +169,9 @@ impl Transfer<'_> {
             body["id"] = json!(id);
             body["version"] = json!(number);
             let failure = format!("could not import version {number} of {subject}");
-            let response =
-                self.target.call("POST", &format!("/subjects/{}/versions", path_segment(subject)), &body.to_string());
+            // Klamm then leaves the next ids to the source. Other registries ignore the option.
+            let path = format!("/subjects/{}/versions?skipIds=true", path_segment(subject));
+            let response = self.target.call("POST", &path, &body.to_string());
             let given = response.map_err(during(&failure))?["id"].take();
             if given != *id {
                 return Err(Error::Refused(

@@ -1,7 +1,8 @@
 //! Chooses the id of a new schema.
 //!
 //! Records and running serializers can have ids that the topic lacks, as after a restore. If another schema got one of those, such records
-//! would be decoded wrongly and without an error. So the first new id after each such event skips far ahead.
+//! would be decoded wrongly and without an error. So the first new id after each such event skips far ahead. The source of
+//! a copy is similar: it gives out further ids until its clients have moved.
 //!
 //! The facts about ids are soft-deleted versions of a reserved subject, so that each other registry continues above them too.
 
@@ -31,6 +32,13 @@ impl Call<'_> {
         let next =
             next.ok_or_else(|| Error::NotPermitted("The context has used its last id. Use another context".into()))?;
         Ok((next, (skipped > 0).then(|| reserve(subject, SKIP_VERSION, highest + skipped, causes))))
+    }
+
+    /// The record that leaves the ids after an imported one to their source; `None` if an earlier one has left enough.
+    pub(super) fn leave_ids_after(&self, subject: &Subject, imported: i32) -> Option<Record> {
+        let left = SKIP_MIN.min((i32::MAX - imported) / 2);
+        (self.state.highest_id(&subject.context) - imported < left / 2)
+            .then(|| reserve(subject, 1, imported + left, &[]))
     }
 
     /// After compaction, any registry would give the highest id out again. So a soft-deleted schema takes the next one.

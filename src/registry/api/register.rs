@@ -88,8 +88,11 @@ impl<'a> Call<'a> {
         let next =
             last.checked_add(1).ok_or_else(|| Error::NotPermitted("The subject has used its last version".into()));
         let version = candidate.version.map_or(next.clone(), Ok)?;
+        let mut left_to_source = None;
         let (id, content) = if self.writable_mode(subject)? == "IMPORT" {
-            self.import(&candidate, version).map(|(id, content)| (Some(id), content))?
+            let (id, content) = self.import(&candidate, version)?;
+            left_to_source = self.leave_ids_after(subject, id).filter(|_| self.flag("skipIds"));
+            (Some(id), content)
         } else if candidate.id.is_some() || Ok(version) != next {
             return Err(Error::NotPermitted(format!(
                 "Subject {subject} is not in import mode. Send no id and no version"
@@ -101,7 +104,7 @@ impl<'a> Call<'a> {
         let value = SchemaValue { subject: subject.to_string(), version, id, content, ..SchemaValue::default() };
         let is_new_context = !subject.context.is_empty() && self.state.highest_id(&subject.context) == 0;
         let mut records = Vec::from_iter(is_new_context.then(|| context_record(&subject.context)));
-        records.extend(skip);
+        records.extend(skip.or(left_to_source));
         records.push(Key::Schema(subject.clone(), version).with(&value));
         Ok(Decision { records, ..to_json(&value, value.content.guid()).into() })
     }

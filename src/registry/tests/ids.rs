@@ -35,6 +35,32 @@ proptest! {
     }
 }
 
+proptest! {
+    #[test]
+    fn the_source_and_the_target_of_a_copy_give_out_different_ids(steps in prop::collection::vec(0..4_u8, 0..40)) {
+        let (mut target, mut given) = (Registry::default(), HashSet::new());
+        let (mut source_end, mut copied) = (1, 0);
+        for (number, step) in [0].into_iter().chain(steps).enumerate() {
+            match step {
+                0 => {
+                    for id in copied + 1..=source_end {
+                        let body = json!({"id": id, "schema": json!({"type": "long", "label": id}).to_string()});
+                        target.send("PUT /mode/old?force=true", &json!({"mode": "IMPORT"}));
+                        prop_assert_eq!(&target.send("POST /subjects/old/versions?skipIds=true", &body)["id"], id);
+                    }
+                    copied = source_end;
+                }
+                1 => source_end += 1,
+                2 => target = target.compacted(),
+                _ => {
+                    let id = new_id(&mut target, "new", number);
+                    prop_assert!(given.insert(id) && (1_000_000..1_000_100).contains(&id), "{id}");
+                }
+            }
+        }
+    }
+}
+
 #[test]
 fn a_skip_shows_in_no_list_and_outlives_a_permanent_deletion() {
     let mut registry = Registry::default();

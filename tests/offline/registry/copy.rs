@@ -57,6 +57,20 @@ fn a_copy_has_the_ids_versions_references_and_levels_and_can_be_repeated() {
 }
 
 #[test]
+fn both_registries_take_new_schemas_between_two_copies() {
+    let [(_source, source, _), (_target, target, here)] = [(); 2].map(|()| start(Node::new(1)));
+    let copy = format!("klamm schema copy {}", source.url);
+    source.register("old", labelled(1));
+    here.output(&copy);
+    let ids = [source.register("old", labelled(2)), target.register("new", labelled(3))].map(|one| one["id"].clone());
+    assert_eq!(ids, [2, 1_000_002]);
+    here.output(&copy);
+    assert_eq!(target.get("/schemas/ids/2"), source.get("/schemas/ids/2"));
+    assert_eq!(target.register("new", labelled(4))["id"], 1_000_003);
+    assert_eq!(target.get("/subjects?deleted=true"), json!(["new", "old"]));
+}
+
+#[test]
 fn a_conflict_stops_a_copy_before_it_writes_and_other_subjects_keep_their_level() {
     let [(_source, source, _), (_target, target, here)] = [(); 2].map(|()| start(Node::new(1)));
     source.send("PUT", "/config", r#"{"compatibility": "FULL"}"#);
