@@ -164,6 +164,26 @@ fn ids_skip_ahead_after_each_restore_but_not_after_a_move() {
 }
 
 #[test]
+fn no_container_of_a_baked_image_skips_ids() {
+    for sync in ["acks", "background"] {
+        let (mut broker, registry, shell) = start(Node::new(1).env("KLAMM_STORAGE_SYNC", sync));
+        let data = broker.data().display().to_string();
+        registry.register("s", labelled(1));
+        broker.stop();
+        // A layer keeps no inode, and a reproducible one no time either.
+        shell.output(&format!("tar --create --mtime=@0 --file layer.tar --directory '{data}' ."));
+        for label in [2, 3] {
+            shell.output(&format!(
+                "mkdir next; tar --extract --file layer.tar --directory next; rm -r '{data}'; mv next '{data}'"
+            ));
+            broker.restart();
+            assert_eq!(registry.register("s", labelled(label))["id"], 2, "{sync}");
+            broker.kill();
+        }
+    }
+}
+
+#[test]
 fn metrics_count_schemas_before_any_request_and_refusals_by_their_reason() {
     let (mut broker, registry, _) = start(Node::new(1).with_console());
     for (subject, label) in [("a", 1), ("a", 2), ("a", 3), ("b", 1)] {
