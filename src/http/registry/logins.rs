@@ -87,7 +87,7 @@ impl Logins {
         }
         let user = match self.sasl_user(&proof, peer, &image).await {
             Ok(Some(user)) => Ok(user),
-            Ok(None) => self.certified_user(peer).ok_or_else(|| self.advice()),
+            Ok(None) => self.certified_user(peer).ok_or_else(|| self.advice(peer)),
             Err(cause) => Err(cause),
         };
         match user {
@@ -139,12 +139,16 @@ impl Logins {
         without_sasl.find_map(|one| one.verify(peer)).or_else(|| self.admits_anonymous.then(Principal::anonymous))
     }
 
-    fn advice(&self) -> String {
+    fn advice(&self, peer: &Peer) -> String {
+        if !peer.certificates.is_empty() && self.listeners.iter().all(|one| one.verify(peer).is_none()) {
+            return "No Kafka listener accepts this certificate. It may have expired, or be from another authority"
+                .into();
+        }
         let mut advice = String::from("Log in with the password, the bearer token or the certificate of a Kafka user");
         if self.console.has_logins() {
             advice += ", or with a login of the console";
         }
-        if self.takes_certificates() {
+        if self.takes_certificates() && peer.certificates.is_empty() {
             advice += ". A certificate needs tls = true under [admin]";
         }
         advice

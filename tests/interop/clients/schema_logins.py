@@ -44,6 +44,11 @@ def main(url: str, directory: pathlib.Path) -> None:
         client = SchemaRegistryClient({"url": url, "ssl.ca.location": str(directory / "authority.pem"), **login})
         found = (status(client, user), status(client, "other"))
         assert found == expected, (user, list(login), found)
+    stranger = SchemaRegistryClient({"url": url, "ssl.ca.location": str(directory / "authority.pem"), **certificate("foreign.pem")})
+    try:
+        raise AssertionError(stranger.get_subjects())
+    except SchemaRegistryError as error:
+        assert "No Kafka listener accepts this certificate" in str(error), error
 
 
 if __name__ == "__main__":

@@ -92,7 +92,7 @@ impl Schema {
             check_keywords(node.value)?;
             match node.value["$ref"].as_str().filter(|address| targets.resolve(node, address).is_none()) {
                 Some(address) => {
-                    Err(format!("the $ref {address:.200} leads nowhere, and is never fetched. Add it to `references`"))
+                    Err(format!("the $ref {address:.200} leads nowhere, and is never fetched. Add it to `references`, or with --reference"))
                 }
                 None => Ok(()),
             }
