@@ -1,6 +1,6 @@
 //! Requests to list, describe and delete groups of any kind.
 
-use super::history::{FirstCommit, RebalanceLoop};
+use super::history::{FirstCommit, LostMember, RebalanceLoop};
 use super::offsets::TopicOffsets;
 use super::shard::{Groups, ListedGroup};
 use super::{DescribedGroup, Group};
@@ -51,6 +51,11 @@ impl GroupCoordinator {
     /// The groups that do.
     pub fn rebalancing_groups(&self) -> Vec<GroupId> {
         self.history.looping_groups()
+    }
+
+    /// The member that a group has lost in the last half hour, unless another one has joined since.
+    pub fn lost_member(&self, group: &GroupId) -> Option<LostMember> {
+        self.history.lost_member(group)
     }
 
     /// The first commits of a group in the last day, as far as this process has seen and kept them.

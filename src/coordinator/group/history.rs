@@ -20,6 +20,10 @@ const WINDOW: Duration = Duration::from_secs(30 * 60);
 const ROUNDS_MIN: usize = 3;
 /// The loop is over if there was no round for this long.
 const QUIET: Duration = Duration::from_secs(10 * 60);
+/// A member that leaves sooner may have failed. So may a job that has finished, so more rounds are needed, and in a shorter time.
+const BRIEF_STAY: Duration = Duration::from_secs(20);
+const BRIEF_ROUNDS_MIN: usize = 6;
+const BRIEF_WINDOW: Duration = Duration::from_secs(2 * 60);
 const FIRST_COMMITS_KEPT: Duration = Duration::from_secs(24 * 3600);
 
 /// Why a member is no longer in its group.
@@ -39,8 +43,13 @@ pub struct RebalanceLoop {
     pub rounds: usize,
     /// The time since the first round.
     pub time: Duration,
-    /// The client id of the last member that was lost.
-    pub client_id: String,
+    pub last: LostMember,
+}
+
+/// A member that may not have ended on purpose.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LostMember {
+    pub client_id: Box<str>,
     /// What it did, as the rest of a sentence.
     pub reason: String,
 }
@@ -63,6 +72,8 @@ pub(crate) struct History {
 struct Recent {
     joins: Entries<Join>,
     rounds: Entries<Round>,
+    /// Those whose member has left after a brief stay.
+    brief_rounds: Entries<Round>,
     first_commits: Entries<(TopicPartition, FirstCommit)>,
 }
 
@@ -80,8 +91,7 @@ struct Join {
 #[derive(Debug)]
 struct Round {
     group: GroupId,
-    client_id: Box<str>,
-    reason: String,
+    member: LostMember,
 }
 
 impl History {
@@ -94,16 +104,20 @@ impl History {
     /// Counts a round, unless the member has just stopped, as in a deployment or at the end of a job.
     pub(crate) fn record_departure(&self, id: &GroupId, member: &MemberId, departure: &Departure) {
         let (group, member) = (self.hasher.hash_one(id), self.hasher.hash_one(member));
-        let Recent { joins, rounds, .. } = &mut *self.recent.lock();
+        let Recent { joins, rounds, brief_rounds, .. } = &mut *self.recent.lock();
         let Some((joined_at, join)) = within(joins, group, WINDOW).rfind(|(_, join)| join.member == member) else {
             return;
         };
+        let stay = joined_at.elapsed();
+        let (rounds, reason) = match explain(departure, stay, join.rebalance_timeout) {
+            Some(reason) => (rounds, reason),
+            None if stay < BRIEF_STAY => (brief_rounds, format!("left {} after it had joined", duration(stay))),
+            None => return,
+        };
         // Members that were lost together cause one round.
-        if within(rounds, group, WINDOW).next_back().is_some_and(|(at, _)| at > joined_at) {
-            return;
-        }
-        if let Some(reason) = explain(departure, joined_at.elapsed(), join.rebalance_timeout) {
-            push(rounds, group, Round { group: id.clone(), client_id: join.client_id.clone(), reason });
+        if within(rounds, group, WINDOW).next_back().is_none_or(|(at, _)| at <= joined_at) {
+            let member = LostMember { client_id: join.client_id.clone(), reason };
+            push(rounds, group, Round { group: id.clone(), member });
         }
     }
 
@@ -127,24 +141,36 @@ impl History {
     }
 
     pub(crate) fn rebalance_loop(&self, group: &GroupId) -> Option<RebalanceLoop> {
-        let recent = self.recent.lock();
-        let rounds = Vec::from_iter(within(&recent.rounds, self.hasher.hash_one(group), WINDOW));
-        let (at, last) = rounds.last()?;
-        (rounds.len() >= ROUNDS_MIN && at.elapsed() < QUIET).then(|| RebalanceLoop {
-            rounds: rounds.len(),
-            time: rounds[0].0.elapsed(),
-            client_id: last.client_id.to_string(),
-            reason: last.reason.clone(),
-        })
+        let (recent, group) = (self.recent.lock(), self.hasher.hash_one(group));
+        let find = |rounds: &Entries<Round>, window, rounds_min| {
+            let rounds = Vec::from_iter(within(rounds, group, window));
+            let (at, last) = rounds.last()?;
+            (rounds.len() >= rounds_min && at.elapsed() < QUIET).then(|| RebalanceLoop {
+                rounds: rounds.len(),
+                time: rounds[0].0.elapsed(),
+                last: last.member.clone(),
+            })
+        };
+        find(&recent.rounds, WINDOW, ROUNDS_MIN).or_else(|| find(&recent.brief_rounds, BRIEF_WINDOW, BRIEF_ROUNDS_MIN))
     }
 
     pub(crate) fn looping_groups(&self) -> Vec<GroupId> {
         let mut rounds = BTreeMap::<GroupId, usize>::new();
-        for (_, _, round) in self.recent.lock().rounds.iter().filter(|(_, at, _)| at.elapsed() < WINDOW) {
+        let recent = self.recent.lock();
+        for (_, _, round) in recent.rounds.iter().chain(&recent.brief_rounds).filter(|(_, at, _)| at.elapsed() < WINDOW)
+        {
             *rounds.entry(round.group.clone()).or_default() += 1;
         }
+        drop(recent);
         rounds.retain(|group, rounds| *rounds >= ROUNDS_MIN && self.rebalance_loop(group).is_some());
         rounds.into_keys().collect()
+    }
+
+    /// The member that was lost last, unless another one has joined since.
+    pub(crate) fn lost_member(&self, group: &GroupId) -> Option<LostMember> {
+        let (recent, group) = (self.recent.lock(), self.hasher.hash_one(group));
+        let (lost_at, round) = within(&recent.rounds, group, WINDOW).next_back()?;
+        within(&recent.joins, group, WINDOW).all(|(at, _)| at <= lost_at).then(|| round.member.clone())
     }
 
     /// A commit that was refused is replaced by the next one.
@@ -162,7 +188,7 @@ fn explain(departure: &Departure, stay: Duration, rebalance_timeout: Duration) -
         Departure::Left(Some(reason)) if reason.contains("poll") => format!("left, because it exceeded {limit}"),
         // A client starts that timer a moment before its join is complete.
         Departure::Left(None) if stay >= rebalance_timeout.mul_f32(0.9) => {
-            format!("left without a reason, as clients do that exceed {limit}")
+            format!("left without a reason, as clients do that close or exceed {limit}")
         }
         Departure::Left(_) => return None,
         Departure::SessionTimeout => "sent no heartbeat within session.timeout.ms, as after a crash".into(),
@@ -210,9 +236,17 @@ mod tests {
         for departure in [said, Departure::Left(None), Departure::RebalanceTimeout] {
             assert_eq!(after(2, 5 * MINUTE, departure.clone()).await, None);
             let found = after(3, 5 * MINUTE, departure).await.unwrap();
-            assert!(found.rounds == 3 && found.reason.ends_with("max.poll.interval.ms (5 min)"), "{found:?}");
+            assert!(found.rounds == 3 && found.last.reason.ends_with("max.poll.interval.ms (5 min)"), "{found:?}");
         }
-        assert!(after(3, MINUTE, Departure::SessionTimeout).await.unwrap().reason.contains("session.timeout.ms"));
+        assert!(after(3, MINUTE, Departure::SessionTimeout).await.unwrap().last.reason.contains("session.timeout.ms"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn members_that_leave_at_once_are_a_loop_after_six_rounds() {
+        let stay = Duration::from_secs(5);
+        assert_eq!(after(5, stay, Departure::Left(None)).await, None);
+        let found = after(6, stay, Departure::Left(None)).await.unwrap();
+        assert_eq!((found.rounds, found.last.reason.as_str()), (6, "left 5.0 s after it had joined"));
     }
 
     #[tokio::test(start_paused = true)]

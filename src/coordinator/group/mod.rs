@@ -189,7 +189,7 @@ impl Group {
                 GroupResult::without_completion(Record::for_share_group(id, group.expire(grace_ends_at, &cx)), ())
             }
             Group::Streams(group) => {
-                let records = group.expire(grace_ends_at, &cx.streams(id));
+                let records = group.expire(grace_ends_at, &cx.streams(id), &mut classic_cx.removed);
                 GroupResult::without_completion(Record::for_streams_group(id, records), ())
             }
         }

@@ -58,6 +58,12 @@ impl Broker {
 }
 
 impl Topic {
+    /// Whether share groups may write dead letters to it.
+    pub fn takes_dead_letters(&self) -> bool {
+        let setting = self.configs.get("errors.deadletterqueue.group.enable");
+        setting.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+    }
+
     /// The partition with this number, if it exists.
     pub fn partition(&self, index: PartitionIndex) -> Option<&PartitionRegistration> {
         self.partitions.get(usize::try_from(index.0).ok()?)

@@ -13,6 +13,7 @@ mod producer_ids;
 mod schema_registry;
 
 use crate::client::Router;
+use crate::client::admin::GroupLag;
 use crate::client_metrics::ClientMetrics;
 use crate::clients::Clients;
 use crate::config::{BrokerConfig, QuotasConfig};
@@ -87,10 +88,13 @@ pub trait Forwarder: Send + Sync {
     fn forward<'a>(&'a self, frame: Bytes, requester: &'a Requester<'_>) -> BoxFuture<'a, Result<Bytes, ErrorCode>>;
 }
 
-/// Builds the reports for the consoles of other brokers.
+/// Builds the reports for the consoles of other brokers, and for `klamm cluster health`.
 pub trait Reporter: Send + Sync {
     /// The report for a query; `None` if the query is invalid. Blocks the calling thread.
     fn report(&self, query: &[u8]) -> Option<Vec<u8>>;
+
+    /// The lag of the monitored groups in the partitions on this broker, each with whether it grows. Blocks the calling thread.
+    fn group_lags(&self) -> Vec<(GroupLag, bool)>;
 }
 
 /// The recipient of the requests on some listeners.

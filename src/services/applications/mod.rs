@@ -5,15 +5,19 @@ pub mod query;
 
 pub use progress::Progress;
 
-use crate::client::admin::{Admin, partition_key};
-use crate::coordinator::GroupCoordinator;
+use crate::client::admin::{Admin, GroupLag, PartitionLag, partition_key};
+use crate::coordinator::{self, GroupCoordinator};
+use crate::metadata::ClusterImage;
 use crate::types::{GroupId, TimestampMs};
-use query::{FirstCommit, GroupReport, Rebalances};
+use query::{Backlog, FirstCommit, GroupReport, LostMember, Rebalances};
+use std::cmp::Reverse;
 use std::time::Duration;
 use tokio::time::timeout;
 
 /// A report does not wait longer for the leaders of the group's partitions.
 const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(1);
+/// The groups for whose lag in time other brokers are asked, the largest lags first.
+const REMOTE_TIMES_MAX: usize = 32;
 
 /// The report about a group that this broker coordinates. `now` is a steady time.
 pub async fn report(
@@ -28,10 +32,8 @@ pub async fn report(
         progress.observe(admin, &[admin.lag(&group).await.ok()?], now).await;
         Some(())
     };
-    if groups.summary(id).is_ok_and(|(members, _)| members > 0) {
+    if progress.is_watching(id) || groups.summary(id).is_ok_and(|(members, _)| members > 0) {
         let _ = timeout(OBSERVATION_TIMEOUT, observe).await;
-    } else {
-        progress.record_absence(id, now);
     }
     let first_commits = groups.first_commits(id).into_iter().map(|(partition, commit)| FirstCommit {
         partition: partition_key(&partition),
@@ -44,8 +46,34 @@ pub async fn report(
         rebalances: groups.rebalance_loop(id).map(|found| Rebalances {
             rounds: found.rounds,
             for_ms: found.time.as_millis() as u64,
-            client_id: found.client_id,
-            reason: found.reason,
+            last: lost_member(found.last),
         }),
+        lost_member: groups.lost_member(id).map(lost_member),
     }
+}
+
+fn lost_member(member: coordinator::LostMember) -> LostMember {
+    LostMember { client_id: member.client_id.into(), reason: member.reason }
+}
+
+/// The backlogs of groups, each with whether its lag grows. The times in partitions on other brokers need requests.
+pub async fn backlogs(groups: Vec<(GroupLag, bool)>, admin: &Admin, now: TimestampMs) -> Vec<Backlog> {
+    let (mut groups, growing): (Vec<GroupLag>, Vec<bool>) = groups.into_iter().unzip();
+    let complete = async {
+        // A partition without a leader must not hide the others.
+        let _ = admin.add_ends(&mut groups).await;
+        let lacks_time = |lag: &PartitionLag| lag.unread().is_some() && lag.unread_since.is_none();
+        let mut incomplete = Vec::from_iter(groups.iter_mut().filter(|group| group.partitions.iter().any(lacks_time)));
+        incomplete.sort_by_cached_key(|group| Reverse(group.records(None)));
+        for group in incomplete.into_iter().take(REMOTE_TIMES_MAX) {
+            let _ = admin.add_times(group).await;
+        }
+    };
+    let _ = timeout(OBSERVATION_TIMEOUT, complete).await;
+    groups.iter().zip(growing).filter_map(|(group, is_growing)| Backlog::new(group, Some(is_growing), now)).collect()
+}
+
+/// The topics to which share groups may write dead letters.
+pub fn dead_letter_topics(image: &ClusterImage) -> impl Iterator<Item = &str> {
+    image.topics().filter(|topic| topic.takes_dead_letters()).map(|topic| topic.name.as_str())
 }

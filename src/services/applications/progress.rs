@@ -4,9 +4,10 @@
 //!
 //! Invariants:
 //! * a stall counts from an observation at which the group had members, and the same record was already readable;
+//! * a group that was stuck stays so without members, because a consumer that hangs leaves its group after `max.poll.interval.ms`;
 //! * a group that advances between two observations causes no request, and one that is stuck causes them only once.
 
-use super::query::{Next, STUCK_MS, Stall};
+use super::query::{ABANDONED_MS, Next, STUCK_MS, Stall};
 use crate::client::admin::{Admin, GroupLag, ONLY_MARKERS, partition_key};
 use crate::client::{Destination, Error, Isolation, OffsetSpec, Partition};
 use crate::types::{GroupId, GroupKind, TimestampMs};
@@ -14,9 +15,10 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-/// A consumer that crashes at a record and restarts stays stuck. After a longer absence, the time starts again.
+/// The time of a stall continues while a consumer restarts. After a longer absence, it starts again.
 const ABSENCE_MS_MAX: i64 = 60_000;
-/// After this time without an observation, a group may have been deleted, or stopped and started again.
+/// After this time without an observation, a group may have been deleted, or stopped and started again. It also replaces
+/// [`ABSENCE_MS_MAX`] for a group that is stuck already: Kubernetes waits up to five minutes between two starts.
 const KEPT_MS: i64 = 600_000;
 const QUOTA_WAIT: Duration = Duration::from_millis(500);
 
@@ -28,6 +30,8 @@ pub struct Progress(Mutex<HashMap<GroupId, Watched>>);
 struct Watched {
     positions: BTreeMap<Partition, Position>,
     observed_at: TimestampMs,
+    /// The last observation at which it had members.
+    present_at: TimestampMs,
     /// Since when it has had no members.
     absent_since: Option<TimestampMs>,
 }
@@ -55,7 +59,7 @@ impl Progress {
         let admin = admin.with_quota_wait(QUOTA_WAIT);
         let groups = groups.iter().filter(|group| group.kind != GroupKind::Share);
         let doubtful = Vec::from_iter(groups.map(|group| (&group.id, self.update(group, now))));
-        self.0.lock().retain(|_, watched| watched.is_current(now));
+        self.0.lock().retain(|_, watched| watched.is_kept(now));
         for (id, positions) in doubtful.into_iter().filter(|(_, positions)| !positions.is_empty()) {
             // After an error, the next observation tries again.
             let Ok(checked) = check(&admin, id, &positions, now).await else { continue };
@@ -69,11 +73,9 @@ impl Progress {
         }
     }
 
-    /// Notes that a group has no members.
-    pub fn record_absence(&self, group: &GroupId, now: TimestampMs) {
-        if let Some(watched) = self.0.lock().get_mut(group) {
-            watched.absent_since.get_or_insert(now);
-        }
+    /// Whether a group had unread records and members at a recent observation, or was stuck.
+    pub fn is_watching(&self, group: &GroupId) -> bool {
+        self.0.lock().contains_key(group)
     }
 
     /// The partitions in which a group has not advanced between two observations.
@@ -81,22 +83,24 @@ impl Progress {
         self.0.lock().get(group).map(|watched| watched.stalls(now).collect()).unwrap_or_default()
     }
 
-    /// The groups with members that have not advanced for a minute.
+    /// The groups that have not advanced for a minute although they had members.
     pub fn stalled_groups(&self, now: TimestampMs) -> Vec<GroupId> {
-        let is_stalled =
-            |watched: &Watched| watched.absent_since.is_none() && watched.stalls(now).any(|one| one.for_ms >= STUCK_MS);
+        let is_stalled = |watched: &Watched| watched.stalls(now).any(|one| one.for_ms >= STUCK_MS);
         self.0.lock().iter().filter(|(_, watched)| is_stalled(watched)).map(|(id, _)| id.clone()).collect()
     }
 
     /// Stores the positions of a group. Returns those that are unchanged, and whose unread records must be checked.
     fn update(&self, group: &GroupLag, now: TimestampMs) -> BTreeMap<Partition, Position> {
         let mut doubtful = BTreeMap::new();
+        let mut all = self.0.lock();
+        let before = all.remove(&group.id).filter(|watched| watched.is_kept(now));
         if group.members == 0 {
-            self.record_absence(&group.id, now);
+            all.extend(
+                before.and_then(|watched| watched.without_members(group, now)).map(|one| (group.id.clone(), one)),
+            );
             return doubtful;
         }
-        let mut all = self.0.lock();
-        let before = all.remove(&group.id).filter(|watched| watched.is_current(now));
+        let before = before.filter(|watched| now.0 - watched.present_at.0 < KEPT_MS);
         let mut positions = BTreeMap::new();
         // Without a commit, a consumer may have started at the end.
         for lag in
@@ -116,19 +120,40 @@ impl Progress {
             positions.insert(partition, known.copied().unwrap_or(new));
         }
         if !positions.is_empty() {
-            all.insert(group.id.clone(), Watched { positions, observed_at: now, absent_since: None });
+            all.insert(group.id.clone(), Watched { positions, observed_at: now, present_at: now, absent_since: None });
         }
         doubtful
     }
 }
 
 impl Watched {
-    fn is_current(&self, now: TimestampMs) -> bool {
-        now.0 - self.observed_at.0 < KEPT_MS && self.absent_since.is_none_or(|since| now.0 - since.0 <= ABSENCE_MS_MAX)
+    fn is_kept(&self, now: TimestampMs) -> bool {
+        let is_stuck = self.positions.values().any(|position| self.was_stuck(position));
+        let absence_ms_max = if is_stuck { ABANDONED_MS as i64 } else { ABSENCE_MS_MAX };
+        now.0 - self.observed_at.0 < KEPT_MS && self.absent_since.is_none_or(|since| now.0 - since.0 <= absence_ms_max)
+    }
+
+    /// Whether the group was stuck at a record when it last had members.
+    fn was_stuck(&self, position: &Position) -> bool {
+        matches!(position.unread, Unread::Found(Next::Record(_)))
+            && self.present_at.0 - position.since.0 >= STUCK_MS as i64
+    }
+
+    /// Keeps the positions that no commit or reset has changed. `None` if there is none.
+    fn without_members(mut self, group: &GroupLag, now: TimestampMs) -> Option<Watched> {
+        let committed =
+            group.partitions.iter().filter_map(|lag| Some((partition_key(&lag.partition), lag.committed?.0)));
+        let committed = HashMap::<Partition, i64>::from_iter(committed);
+        self.positions.retain(|partition, position| committed.get(partition) == Some(&position.committed));
+        self.observed_at = now;
+        self.absent_since.get_or_insert(now);
+        (!self.positions.is_empty()).then_some(self)
     }
 
     fn stalls(&self, now: TimestampMs) -> impl Iterator<Item = Stall> {
-        self.positions.iter().filter_map(move |(partition, position)| {
+        let counted =
+            self.positions.iter().filter(|(_, position)| self.absent_since.is_none() || self.was_stuck(position));
+        counted.filter_map(move |(partition, position)| {
             let Unread::Found(next) = position.unread else { return None };
             let for_ms = u64::try_from(now.0 - position.since.0).unwrap_or(0);
             Some(Stall { partition: partition.clone(), committed: position.committed, for_ms, next })

@@ -1,13 +1,20 @@
 //! A tagged field of DescribeLogDirs, with which the console and commands ask about applications. Both directions are JSON.
 
-use crate::client::admin::Admin;
+use crate::client::admin::{Admin, GroupLag};
 use crate::client::{Error, Partition};
+use crate::types::TimestampMs;
 use crate::wire::extensions::APPLICATIONS_TAG;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// A group is stuck, or waits too long for a transaction, after this time.
 pub const STUCK_MS: u64 = 60_000;
+/// A group without members counts as abandoned when it is further behind than a nightly job, whether or not its lag grows.
+pub(super) const ABANDONED_MS: u64 = 26 * 3_600_000;
+/// A growing lag is reported when its oldest record is older than this. Members commit only every few seconds.
+const BEHIND_MS: u64 = 30_000;
+/// The same if its coordinator does not report whether it grows.
+const BEHIND_WITHOUT_TREND_MS: u64 = 300_000;
 
 /// The reply is the named type.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -16,6 +23,10 @@ pub enum Query {
     Group(String),
     /// The ids of the groups that the broker coordinates, and that may be stuck or rebalance again and again.
     TroubledGroups,
+    /// A list of each [`Backlog`] of those groups. It is empty without a console, which samples their lag.
+    Backlogs,
+    /// The names of the topics that take dead letters.
+    DeadLetterTopics,
     /// A list of each [`Origin`] with its number of connections.
     Clients,
 }
@@ -28,9 +39,11 @@ pub struct GroupReport {
     /// Those of the last day that were, or may have been, at the end.
     pub first_commits: Vec<FirstCommit>,
     pub rebalances: Option<Rebalances>,
+    /// The member that was lost in the last half hour, unless another one has joined since.
+    pub lost_member: Option<LostMember>,
 }
 
-/// A partition in which a group with members has unread records, and has not advanced.
+/// A partition in which a group has unread records, and has not advanced while it had members.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Stall {
     pub partition: Partition,
@@ -62,10 +75,26 @@ pub struct FirstCommit {
 pub struct Rebalances {
     pub rounds: usize,
     pub for_ms: u64,
-    /// Of the last such member.
+    pub last: LostMember,
+}
+
+/// A member that may not have ended on purpose.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LostMember {
     pub client_id: String,
     /// What it did, as the rest of a sentence.
     pub reason: String,
+}
+
+/// The unread records of a group that falls behind, or was abandoned.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Backlog {
+    pub group: String,
+    pub members: usize,
+    pub records: i64,
+    /// The age of the oldest.
+    pub age_ms: u64,
+    pub is_growing: bool,
 }
 
 /// What the connections in one row of a list of clients have in common.
@@ -78,6 +107,25 @@ pub struct Origin {
     pub user: Option<String>,
     pub software: Option<String>,
     pub listener: String,
+}
+
+impl Backlog {
+    /// `None` if the lag is ordinary. `is_growing` is `None` if that is unknown.
+    pub fn new(lag: &GroupLag, is_growing: Option<bool>, now: TimestampMs) -> Option<Backlog> {
+        let age_ms = Some(lag.time(now)?.as_millis() as u64).filter(|age_ms| *age_ms > BEHIND_MS)?;
+        let is_reported = if lag.members == 0 {
+            age_ms > ABANDONED_MS
+        } else {
+            is_growing.unwrap_or(age_ms > BEHIND_WITHOUT_TREND_MS)
+        };
+        is_reported.then(|| Backlog {
+            group: lag.id.to_string(),
+            members: lag.members,
+            records: lag.records(None),
+            age_ms,
+            is_growing: is_growing == Some(true),
+        })
+    }
 }
 
 impl Query {

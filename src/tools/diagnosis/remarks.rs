@@ -7,7 +7,7 @@ use crate::client::Partition;
 use crate::client::admin::{Member, ONLY_MARKERS, PartitionLag, partition_key};
 use crate::types::text::{argument, counted, duration, list, name};
 use crate::types::{GroupKind, Offset, most_similar};
-use klamm_services::applications::query::{Next, STUCK_MS, Stall};
+use klamm_services::applications::query::{LostMember, Next, STUCK_MS, Stall};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
@@ -51,9 +51,8 @@ impl Case<'_> {
     fn stalls(&self, ms_min: u64) -> Vec<&Stall> {
         let holds = |stall: &&Stall| {
             let unread = self.partitions.get(&stall.partition).and_then(|lag| lag.unread());
-            let has_reader =
-                if self.is_stable() { self.assigned.contains(&stall.partition) } else { self.facts.lag.members > 0 };
-            stall.for_ms >= ms_min && has_reader && unread.is_some_and(|unread| unread.start.0 == stall.committed)
+            let is_subscribed = !self.is_stable() || self.assigned.contains(&stall.partition);
+            stall.for_ms >= ms_min && is_subscribed && unread.is_some_and(|unread| unread.start.0 == stall.committed)
         };
         let mut stalls = Vec::from_iter(self.facts.report.stalls.iter().filter(holds));
         stalls.sort_by_key(|stall| std::cmp::Reverse(stall.for_ms));
@@ -106,10 +105,10 @@ impl Case<'_> {
             "rebalances again and again: it has lost a member {} in {}. The last one, of client {}, {}",
             counted(found.rounds, "time"),
             time(found.for_ms),
-            name(&found.client_id),
-            found.reason
+            name(&found.last.client_id),
+            found.last.reason
         );
-        let advice = "Check that consumer's log. If it is only slow, lower its max.poll.records, or raise that limit.";
+        let advice = "Check that consumer's log. If it is only slow, lower its max.poll.records, or raise its max.poll.interval.ms.";
         Some(remark(Weight::Alarm("group_rebalances"), fact, advice))
     }
 
@@ -154,7 +153,7 @@ impl Case<'_> {
         } else if behind.is_empty() {
             remark(Weight::Summary, if unread == 0 { "has no lag" } else { "has no lag but transaction markers" }, "")
         } else if lag.members == 0 {
-            remark(Weight::Summary, "has no members", "Start its consumers.")
+            self.without_members()
         } else if !self.is_stable() {
             remark(Weight::Summary, "is rebalancing", "")
         } else if orphans > 0 {
@@ -163,6 +162,23 @@ impl Case<'_> {
         } else {
             remark(Weight::Summary, format!("has {}", counted(unread, "unread record")), client_report.clone()?)
         })
+    }
+
+    fn without_members(&self) -> Remark {
+        let unless_running = "If a consumer still runs, it hangs or is too slow. Otherwise, start one.";
+        match &self.facts.report.lost_member {
+            Some(LostMember { client_id, reason }) => {
+                let fact = format!("has no members: the last one, of client {}, {reason}", name(client_id));
+                remark(Weight::Hint, fact, unless_running)
+            }
+            None if self.stalls(STUCK_MS).is_empty() => {
+                remark(Weight::Summary, "has no members", "Start its consumers.")
+            }
+            None => {
+                let advice = format!("A consumer leaves when it exceeds max.poll.interval.ms. {unless_running}");
+                remark(Weight::Hint, "has no members", advice)
+            }
+        }
     }
 
     fn trend(&self) -> Option<Remark> {

@@ -69,6 +69,47 @@ fn a_consumer_that_restarts_at_the_same_record_stays_stuck() {
 }
 
 #[test]
+fn a_consumer_that_hangs_until_it_leaves_stays_stuck_and_is_named() {
+    let mut stage = Stage::start("seq 5 | klamm produce t; klamm group seek g -t t --to 2 -y");
+    stage.play(json!(["join", "app", "g", "t", {"session.timeout.ms": 5000, "max.poll.interval.ms": 5000}]));
+    stage.pass("g", 60);
+    wait_until("the consumer has left", || stage.diagnosis("g").contains("has no members"));
+    for _ in 0..3 {
+        stage.pass("g", 300);
+        assert_eq!(stage.alarms(), ["group_stuck"]);
+    }
+    let diagnosis = stage.expect("g", "has no members: the last one, of client app, left");
+    assert!(
+        diagnosis.contains("past offset 2 of t-0") && diagnosis.contains("max.poll.interval.ms (5.0 s)"),
+        "{diagnosis}"
+    );
+    stage.shell.output("klamm group seek g --to +1 --yes");
+    assert_eq!(stage.alarms(), NONE);
+}
+
+#[test]
+fn a_consumer_that_fails_at_each_start_rebalances_again_and_again() {
+    let mut stage = Stage::start("seq 5 | klamm produce t");
+    for _ in 0..6 {
+        assert_eq!(stage.alarms(), NONE);
+        stage.play(json!(["join", "app", "g", "t", {}]));
+        stage.play(json!(["close", "app"]));
+    }
+    let diagnosis = stage.expect("g", "rebalances again and again: it has lost a member 6 times");
+    assert!(diagnosis.contains("of client app, left ") && diagnosis.contains("after it had joined"), "{diagnosis}");
+    assert_eq!(stage.alarms(), ["group_rebalances"]);
+}
+
+#[test]
+fn an_abandoned_group_is_a_finding_after_more_than_a_day() {
+    let stage = Stage::start("seq 5 | klamm produce t; klamm group seek g -t t --to 2 -y");
+    stage.pass("g", 25 * 3600);
+    assert_eq!(stage.alarms(), NONE);
+    stage.pass("g", 2 * 3600);
+    assert_eq!(stage.alarms(), ["group_lag"]);
+}
+
+#[test]
 fn a_group_that_advances_every_30_seconds_raises_nothing() {
     let mut stage = Stage::start("seq 100 | klamm produce t");
     stage.play(json!(["join", "app", "g", "t", {}]));
@@ -159,12 +200,13 @@ fn a_member_that_exceeds_its_poll_interval_again_and_again_is_named() {
 
 #[test]
 fn records_that_expired_unread_are_counted() {
-    let mut stage = Stage::start("seq 10 | klamm produce t");
+    let mut stage = Stage::start("klamm topic create t -p 1 retention.ms=1d; seq 10 | klamm produce t");
     stage.play(json!(["join", "app", "g", "t", {}]));
     stage.play(json!(["read", "app", 2]));
     stage.play(json!(["close", "app"]));
-    stage.shell.output("klamm topic trim t --before 7 -y");
-    stage.expect("g", "has missed up to 5 records that expired unread, as in t-0");
+    stage.pass("g", 2 * 24 * 3600);
+    wait_until("the records have expired", || stage.diagnosis("g").contains("expired"));
+    stage.expect("g", "has missed up to 8 records that expired unread, as in t-0");
 }
 
 #[test]

@@ -25,6 +25,7 @@ group.initial.rebalance.delay.ms = 0
 group.min.session.timeout.ms = 500
 group.consumer.min.heartbeat.interval.ms = 100
 group.consumer.heartbeat.interval.ms = 100
+log.retention.check.interval.ms = 100
 offsets.topic.num.partitions = 1
 transaction.state.log.num.partitions = 1
 "#;
@@ -101,13 +102,15 @@ impl Stage {
     fn alarms(&self) -> Vec<String> {
         let notes = self.shell.output("klamm cluster health 2>&1");
         let page = self.console.json("/");
-        let findings = page["findings"].as_array().unwrap().iter().map(|finding| finding["kind"].as_str().unwrap());
-        // The manual clock makes records old.
-        let kinds = Vec::from_iter(
-            findings.filter(|kind| kind.starts_with("group_") && *kind != "group_lag").map(str::to_owned),
-        );
-        assert_eq!(notes.matches("note: Group ").count(), kinds.len(), "{notes}");
-        kinds
+        let findings = page["findings"].as_array().unwrap().iter();
+        let findings = Vec::from_iter(findings.filter(|one| one["kind"].as_str().unwrap().starts_with("group_")));
+        for finding in &findings {
+            // The times after the colon can differ.
+            let (start, _) = finding["problem"].as_str().unwrap().split_once(':').unwrap();
+            assert!(notes.contains(&format!("note: {start}:")), "{start}: {notes}");
+        }
+        assert_eq!(notes.matches("note: Group ").count(), findings.len(), "{notes}");
+        findings.iter().map(|finding| finding["kind"].as_str().unwrap().to_owned()).collect()
     }
 }
 

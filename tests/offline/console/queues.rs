@@ -69,6 +69,8 @@ fn a_share_group_shows_what_waits_and_its_dead_letters_are_sent_back() {
     let reason = "Offset rejected by client.";
     assert!(console.get("/topics/dlq.t/messages").1.contains(&format!("{reason}</span>")));
     assert!(console.get("/").1.contains("Topic dlq.t has 1 dead letter."));
+    let notes = Shell::new(broker.address()).output("klamm cluster health 2>&1");
+    assert!(notes.contains("note: Topic dlq.t has 1 dead letter."), "{notes}");
     assert!(console.get("/group?id=q").1.contains("group/settings?id=q"));
     assert!(console.get("/group?id=Q").1.contains("Did you mean q?"));
 

@@ -9,7 +9,7 @@ pub(super) use crate::tools::health::DamagedPartition;
 use crate::client::{Cluster, Error, Settings};
 use crate::output::{Output, Table, cells};
 use crate::tools::balance::{Cause, IllPartition, Impact, QuorumResponse};
-use crate::tools::diagnosis::group_findings;
+use crate::tools::diagnosis::{Applications, application_findings};
 use crate::tools::health::causes::describe;
 use crate::tools::health::{Assessment, Examination, Located, NAMED_MAX, NO_LEADER, SET_ASIDE};
 use crate::types::Finding;
@@ -72,15 +72,16 @@ pub async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitC
     if is_healthy { printed.map(|()| ExitCode::SUCCESS) } else { Ok(ExitCode::from(FAILED)) }
 }
 
-/// Adds the findings that need further requests, and those about groups.
+/// Adds the findings that need further requests, and those about applications.
 async fn investigate(examined: &Examination, assessment: &mut Assessment, settings: &Settings) -> Result<(), Error> {
     let brokers = Vec::from_iter(examined.reports.iter().filter(|(_, report)| report.is_ok()).map(|(id, _)| *id));
     if brokers.is_empty() {
         return Ok(());
     }
     let admin = Cluster::connect(settings.clone()).await?.admin();
-    let groups = group_findings(&admin, brokers, &|_| true).await;
-    assessment.others.extend(groups.into_iter().map(|finding| Located { finding, partition: None }));
+    let applications = Applications::from_brokers(&admin, brokers).await;
+    let findings = application_findings(&admin, applications, &|_| true).await;
+    assessment.others.extend(findings.into_iter().map(|finding| Located { finding, partition: None }));
     examined.investigate(assessment, &admin).await
 }
 

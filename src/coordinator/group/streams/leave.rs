@@ -6,6 +6,7 @@ use super::record::{StreamsGroupMetadata, StreamsGroupRecord, member_tombstones}
 use super::tasks::Tasks;
 use super::{StreamsGroup, StreamsGroupContext};
 use crate::group::error::DetailedGroupError;
+use crate::group::history::Departure;
 use crate::group::modern::{HeartbeatAction, TargetMetadata};
 use crate::runtime::result::CoordinatorResult;
 use crate::types::{MemberEpoch, MemberId, TimestampMs};
@@ -45,8 +46,13 @@ impl StreamsGroup {
         Ok(CoordinatorResult { records, reply, completion })
     }
 
-    /// The records that remove expired members, none during a grace period.
-    pub fn expire(&mut self, grace_ends_at: Option<Instant>, cx: &StreamsGroupContext<'_>) -> Vec<StreamsGroupRecord> {
+    /// The records that remove expired members, none during a grace period. Adds them to `removed`.
+    pub fn expire(
+        &mut self,
+        grace_ends_at: Option<Instant>,
+        cx: &StreamsGroupContext<'_>,
+        removed: &mut Vec<(MemberId, Departure)>,
+    ) -> Vec<StreamsGroupRecord> {
         let now = cx.now.instant;
         let expired = self.expired_members(now, grace_ends_at, |member| {
             let expires_at = *member.expires_at.get_or_insert(now + cx.settings.session_timeout);
@@ -56,6 +62,10 @@ impl StreamsGroup {
             let has_timed_out = self.members[id].expires_at.is_some_and(|at| at <= now);
             let reason = if has_timed_out { "its session timed out" } else { "it did not revoke tasks in time" };
             info!(group = %self.id, member = %id, reason, "removed member");
+            removed.push((
+                id.clone(),
+                if has_timed_out { Departure::SessionTimeout } else { Departure::RebalanceTimeout },
+            ));
         }
         if expired.is_empty() { Vec::new() } else { self.removal(&expired) }
     }

@@ -160,8 +160,10 @@ impl World {
         self.now =
             Now { instant: self.now.instant + time, time: TimestampMs(self.now.time.0 + time.as_millis() as i64) };
         let cx = StreamsGroupContext { now: self.now, image: &self.image, settings: self.settings.clone() };
-        let records = self.group.expire(None, &cx);
+        let (members, mut removed) = (self.group.members.len(), Vec::new());
+        let records = self.group.expire(None, &cx, &mut removed);
         self.apply(records);
+        assert_eq!(self.group.members.len() + removed.len(), members);
     }
 
     /// Replaces the group by the one that another coordinator loads from the compacted log.

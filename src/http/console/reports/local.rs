@@ -1,16 +1,17 @@
 //! Builds the report of this broker, for its own console and for those of the others.
 
 use super::report::{Load, Query, Report, TopicClient, TopicDetails, TopicFigures, TopicProducer};
-use crate::RunningBroker;
+use crate::client::admin::GroupLag;
 use crate::history::{History, Sample};
 use crate::metadata::Topic;
 use crate::partition::{HostedTopic, LookupError, Partition};
 use crate::server::api::{Client, Reporter, TopicAccess};
-use crate::types::{BrokerId, PartitionIndex};
+use crate::types::{BrokerId, GroupId, PartitionIndex};
+use crate::{RunningBroker, snapshot};
 use klamm_services::applications::query::Origin;
 use klamm_services::health::shares;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -22,6 +23,15 @@ impl Reporter for RunningBroker {
     fn report(&self, query: &[u8]) -> Option<Vec<u8>> {
         let query = serde_json::from_slice(query).ok()?;
         serde_json::to_vec(&build(self, &query)).ok()
+    }
+
+    fn group_lags(&self) -> Vec<(GroupLag, bool)> {
+        let growing = HashSet::<GroupId>::from_iter(self.history.lock().growing_groups().cloned());
+        let with_trend = |group: GroupLag| {
+            let is_growing = growing.contains(&group.id);
+            (group, is_growing)
+        };
+        snapshot::monitored_groups(self).into_iter().map(with_trend).collect()
     }
 }
 

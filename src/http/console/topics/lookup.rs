@@ -22,19 +22,11 @@ pub(in crate::console) fn find(
     })
 }
 
-/// Whether share groups may write dead letters to a topic.
-pub(in crate::console) fn takes_dead_letters(topic: &Topic) -> bool {
-    topic
-        .configs
-        .get("errors.deadletterqueue.group.enable")
-        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
-}
-
 /// The head of a topic's pages, with the tabs that the viewer may open.
 pub(in crate::console) fn head(request: &PageRequest, name: &str, current: &'static str) -> Head {
     let topic = Resource::Topic(name);
     let image = request.services().image();
-    let takes_dead_letters = image.topic(name).is_some_and(|topic| takes_dead_letters(topic));
+    let takes_dead_letters = image.topic(name).is_some_and(|topic| topic.takes_dead_letters());
     let tabs = [
         ("", "Overview", request.may_describe(topic)),
         ("/messages", "Records", request.allows(Operation::Read, topic)),

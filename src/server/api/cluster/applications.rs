@@ -1,15 +1,17 @@
-//! Answers the queries about groups and clients.
+//! Answers the queries about groups, dead letters and clients.
 
 use crate::api::{Call, Services};
 use crate::client::admin::Admin;
 use crate::clients::origins;
+use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, QUOTED_BYTES_MAX, shortened};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::json;
-use klamm_services::applications::query::Query;
-use klamm_services::applications::report;
+use klamm_services::applications::query::{Backlog, Query};
+use klamm_services::applications::{backlogs, dead_letter_topics, report};
 use std::collections::BTreeSet;
+use std::sync::Weak;
 
 pub(super) async fn answer(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<Vec<u8>, ErrorCode> {
     let now = services.clock.steady();
@@ -28,6 +30,13 @@ pub(super) async fn answer(services: &Services, call: &Call<'_>, query: &[u8]) -
             let ids = groups.iter().map(GroupId::as_str);
             json::encode(&BTreeSet::from_iter(ids.filter(|id| call.allows(Operation::Describe, Resource::Group(id)))))
         }
+        Query::Backlogs => json::encode(&visible_backlogs(services, call).await),
+        Query::DeadLetterTopics => {
+            let image = services.image();
+            let topics =
+                dead_letter_topics(&image).filter(|topic| call.allows(Operation::Describe, Resource::Topic(topic)));
+            json::encode(&Vec::from_iter(topics))
+        }
         Query::Clients => {
             call.authorize(Operation::Describe, Resource::Cluster)?;
             let mut origins = origins(&services.clients.all());
@@ -38,4 +47,14 @@ pub(super) async fn answer(services: &Services, call: &Call<'_>, query: &[u8]) -
         }
     };
     Ok(reply.into())
+}
+
+async fn visible_backlogs(services: &Services, call: &Call<'_>) -> Vec<Backlog> {
+    let Some(reporter) = services.reporter.get().and_then(Weak::upgrade) else { return Vec::new() };
+    let mut groups = on_blocking_pool(move || reporter.group_lags()).await;
+    groups.retain(|(group, _)| call.allows(Operation::Describe, Resource::Group(group.id.as_str())));
+    for (group, _) in &mut groups {
+        group.partitions.retain(|lag| call.allows(Operation::Describe, Resource::Topic(lag.partition.topic.as_str())));
+    }
+    backlogs(groups, &Admin::new(services.router.clone()), services.clock.now()).await
 }
