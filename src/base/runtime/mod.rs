@@ -7,6 +7,7 @@ mod deadline;
 mod descriptors;
 mod disk;
 mod disk_monitor;
+mod disk_watcher;
 mod file_reader;
 mod file_slice;
 mod host_names;
@@ -31,8 +32,9 @@ pub use blocking::{BlockingPermit, BlockingPermits, on_blocking_pool, spawn_bloc
 pub use clock::{Clock, WrongClock};
 pub use deadline::{READ_WITHIN, grace, overdue_by, sleep_until, timeout_at};
 pub use descriptors::{are_descriptors_scarce, are_descriptors_scarce_for_nodes};
-pub use disk::{Change, Disk, DiskWatcher, ReadMode, cannot_allocate, is_disk_full};
+pub use disk::{Disk, cannot_allocate, is_disk_full};
 pub use disk_monitor::{DiskCondition, HealthyPeers, with_awaited_syncs};
+pub use disk_watcher::{Change, DiskWatcher, ReadMode};
 pub use file_reader::{FileReader, not_in_memory};
 pub use file_slice::{FileSlice, Presence};
 pub use host_names::{ConnectError, LookupError, connect_by_name};
