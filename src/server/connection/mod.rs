@@ -38,7 +38,6 @@ use crate::security::sasl;
 use crate::wire::api::NodeRole;
 use crate::wire::{ApiKey, HeaderError, RequestHeader, api_versions, parse_header};
 use bytes::Bytes;
-use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use session::Session;
 use std::convert::Infallible;
@@ -50,7 +49,7 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, Sleep};
 use tokio_util::sync::WaitForCancellationFutureOwned;
-use waiting::{Answer, Waiting};
+use waiting::Waiting;
 
 /// Responses are sent when they exceed this size, because a request of twenty bytes may have a response of a megabyte.
 const UNSENT_BYTES_MAX: u64 = 256 << 10;
@@ -599,45 +598,6 @@ impl Connection {
                 info!(peer = %self.client.peer, user, client_id, milliseconds = pause.as_millis(), "client reached a quota; throttled it");
             }
         }
-    }
-
-    /// Waits until all earlier requests are answered.
-    async fn answer_waiting(&mut self) -> Result<(), CloseReason> {
-        while !self.waiting.is_empty() {
-            // Send finished responses first: the next one may take a while.
-            self.flush().await?;
-            let answer = tokio::select! {
-                biased;
-                answer = self.waiting.next(&self.handlers, &self.client) => answer,
-                () = &mut self.stop => return Err(CloseReason::Stopped),
-            };
-            self.take_answer(answer)?;
-        }
-        Ok(())
-    }
-
-    /// Takes the response to the first request, and those that are ready behind it. A producer that gets them together also sends its
-    /// next requests together, and the followers copy these with one fetch.
-    fn take_answer(&mut self, first: Answer) -> Result<(), CloseReason> {
-        self.push_answer(first)?;
-        self.take_ready_answers()
-    }
-
-    fn take_ready_answers(&mut self) -> Result<(), CloseReason> {
-        while self.waiting.is_next_ready()
-            && let Some(answer) = self.waiting.next(&self.handlers, &self.client).now_or_never()
-        {
-            self.push_answer(answer)?;
-        }
-        Ok(())
-    }
-
-    fn push_answer(&mut self, answer: Answer) -> Result<(), CloseReason> {
-        // Responses come in order, so none may follow a missing one.
-        let (frame, answered) = answer.inspect_err(|_| self.waiting = Waiting::default())?;
-        self.out.bytes.extend_from_slice(&frame);
-        self.record_answered(answered);
-        Ok(())
     }
 
     /// Records that the response to these requests is in `out`.

@@ -4,10 +4,11 @@
 //! * they all have one API, and are answered in order;
 //! * their size is limited, not their number: a slow disk needs many small requests for each sync.
 
-use super::{Answered, CloseReason, REQUEST_COST_BYTES};
+use super::{Answered, CloseReason, Connection, REQUEST_COST_BYTES};
 use crate::api::records::produce::DelayedProduce;
 use crate::api::{Client, Handlers};
 use crate::wire::ApiKey;
+use futures_util::FutureExt;
 use std::collections::VecDeque;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -32,6 +33,47 @@ pub(super) struct DelayedCommit {
     pub(super) api: ApiKey,
     pub(super) request_bytes: usize,
     pub(super) task: AbortOnDropHandle<Answer>,
+}
+
+impl Connection {
+    /// Waits until all earlier requests are answered.
+    pub(super) async fn answer_waiting(&mut self) -> Result<(), CloseReason> {
+        while !self.waiting.is_empty() {
+            // Send finished responses first: the next one may take a while.
+            self.flush().await?;
+            let answer = tokio::select! {
+                biased;
+                answer = self.waiting.next(&self.handlers, &self.client) => answer,
+                () = &mut self.stop => return Err(CloseReason::Stopped),
+            };
+            self.take_answer(answer)?;
+        }
+        Ok(())
+    }
+
+    /// Takes the response to the first request, and those that are ready behind it. A producer that gets them together also sends its
+    /// next requests together, and the followers copy these with one fetch.
+    pub(super) fn take_answer(&mut self, first: Answer) -> Result<(), CloseReason> {
+        self.push_answer(first)?;
+        self.take_ready_answers()
+    }
+
+    pub(super) fn take_ready_answers(&mut self) -> Result<(), CloseReason> {
+        while self.waiting.is_next_ready()
+            && let Some(answer) = self.waiting.next(&self.handlers, &self.client).now_or_never()
+        {
+            self.push_answer(answer)?;
+        }
+        Ok(())
+    }
+
+    fn push_answer(&mut self, answer: Answer) -> Result<(), CloseReason> {
+        // Responses come in order, so none may follow a missing one.
+        let (frame, answered) = answer.inspect_err(|_| self.waiting = Waiting::default())?;
+        self.out.bytes.extend_from_slice(&frame);
+        self.record_answered(answered);
+        Ok(())
+    }
 }
 
 impl Waiting {
