@@ -58,6 +58,8 @@ pub enum BrokerFault {
     LogFailed,
     /// It has no space for records.
     DiskFull,
+    /// The records that it must keep leave no room within `max_size`.
+    AtMaxSize,
     /// Its syncs take this long, or did so a moment ago.
     SlowDisk(Duration),
     /// It does not reach the active controller, although other brokers do.
@@ -168,7 +170,8 @@ impl Survey {
         let is_missing = |id: &i32| !state.isr.contains(id) || !self.is_serving(*id);
         let missing: Vec<i32> = state.replicas.iter().copied().filter(is_missing).collect();
         // Internal topics continue in the reserve.
-        let is_full = !is_internal(&name.0) && self.brokers.get(&state.leader) == Some(&Some(BrokerFault::DiskFull));
+        let is_full = !is_internal(&name.0)
+            && matches!(self.brokers.get(&state.leader), Some(Some(BrokerFault::DiskFull | BrokerFault::AtMaxSize)));
         // Only a controller can remove a follower from the ISR. Until then, the leader waits for it.
         let is_blocked = self.quorum == QuorumResponse::Missing && state.isr.iter().any(|id| !self.is_serving(*id));
         let has_too_few = state.replicas.len() - missing.len() < state.min_isr.min(state.replicas.len());
@@ -199,9 +202,15 @@ impl Survey {
     pub fn is_serving(&self, broker: i32) -> bool {
         use BrokerFault as Fault;
         self.brokers.get(&broker).is_some_and(|fault| match fault {
-            None | Some(Fault::LogFailed | Fault::DiskFull | Fault::SlowDisk(_) | Fault::CutOff | Fault::Behind) => {
-                true
-            }
+            None
+            | Some(
+                Fault::LogFailed
+                | Fault::DiskFull
+                | Fault::AtMaxSize
+                | Fault::SlowDisk(_)
+                | Fault::CutOff
+                | Fault::Behind,
+            ) => true,
             Some(Fault::Down(_) | Fault::Waiting | Fault::OtherCluster(_)) => false,
             Some(Fault::Fenced | Fault::FencedWithFailedDisk | Fault::DiskFailed) => false,
         })

@@ -21,6 +21,7 @@ pub fn describe(cause: &Cause) -> String {
         Cause::Broker(id, BrokerFault::DiskFailed) => format!("broker {id} has a disk that fails or hangs"),
         Cause::Broker(id, BrokerFault::LogFailed) => format!("broker {id} has logs that are damaged or cannot be used"),
         Cause::Broker(id, BrokerFault::DiskFull) => format!("broker {id} has a full disk"),
+        Cause::Broker(id, BrokerFault::AtMaxSize) => format!("broker {id} has reached its max_size"),
         Cause::Broker(id, BrokerFault::SlowDisk(time)) => {
             format!("broker {id} has, or has just had, a slow disk: a sync takes {} ms", time.as_millis())
         }
@@ -47,6 +48,7 @@ pub(super) fn classify(cause: &Cause) -> (Harm, &'static str) {
         Cause::Broker(_, BrokerFault::DiskFailed) => (Harm::Outage, "data_directory"),
         Cause::Broker(_, BrokerFault::LogFailed) => (Harm::Risk, "offline_partitions"),
         Cause::Broker(_, BrokerFault::DiskFull) => (Harm::Outage, "disk_full"),
+        Cause::Broker(_, BrokerFault::AtMaxSize) => (Harm::Outage, "max_size_reached"),
         Cause::Broker(_, BrokerFault::SlowDisk(_)) => (Harm::Risk, "slow_disk"),
         Cause::Broker(_, BrokerFault::CutOff) | Cause::FailedLink(..) => (Harm::Risk, "failed_link"),
         Cause::Broker(_, BrokerFault::Behind) => (Harm::Risk, "broker_behind"),
@@ -77,6 +79,8 @@ pub(super) fn advice(cause: &Cause, survey: &Survey) -> String {
             format!("Check the log of broker {id}. If it reports a faulty disk, repair that, and restart the broker.")
         }
         Cause::Broker(id, BrokerFault::DiskFull) => format!("Free disk space on broker {id}, or shorten the retention."),
+        // The broker's own finding names the topics, and the remedy.
+        Cause::Broker(_, BrokerFault::AtMaxSize) => String::new(),
         Cause::Broker(id, BrokerFault::SlowDisk(_)) => format!(
             "Check the disk of broker {id}. Producers wait for fewer syncs with a larger \
              batch.size, and for none with acks=1. With KLAMM_STORAGE_SYNC=background nobody waits, but a power failure can lose records."

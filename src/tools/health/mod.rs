@@ -66,9 +66,11 @@ impl Examination {
     pub fn new(mut survey: Survey, reports: BTreeMap<i32, Result<Findings, String>>) -> Examination {
         for (id, found) in reports.iter().filter_map(|(id, found)| Some((*id, found.as_ref().ok()?))) {
             let is_full = found.refusing.iter().any(|(_, obstacle)| *obstacle == Obstacle::DiskFull);
+            let is_at_max_size = found.list.iter().any(|finding| finding.kind == "max_size");
+            let full = if is_at_max_size { BrokerFault::AtMaxSize } else { BrokerFault::DiskFull };
             let slow = found.slow_sync_ms.map(|time| BrokerFault::SlowDisk(Duration::from_millis(time)));
             let fault = survey.brokers.entry(id).or_default();
-            *fault = fault.take().or(is_full.then_some(BrokerFault::DiskFull)).or(slow);
+            *fault = fault.take().or(is_full.then_some(full)).or(slow);
             survey.failed_links.extend(found.unreachable.iter().map(|to| (id, *to)));
             // The broker's own metadata may be older than that of the survey.
             let leads = |name: &&PartitionName| survey.partitions.get(*name).is_some_and(|one| one.leader == id);

@@ -94,6 +94,7 @@ fn records_are_refused_while_too_much_is_spared_and_commits_and_markers_continue
     assert_eq!(client.call(&commit_request(&group, &kept, 1), 8).topics[0].partitions[0].error_code, 0);
     let health = klamm(&["cluster", "health", "--brokers", broker.address()]);
     assert!(health.output.contains("max_size") && health.output.contains(kept.name.as_str()), "{}", health.output);
+    assert!(health.output.starts_with("broker 1 has reached its max_size\n"), "{}", health.output);
 
     set(client, &kept, "retention.ms", Some("604800000"));
     wait_until("records are accepted", || write(client, &other, 1, 1).is_none());
