@@ -2,6 +2,7 @@
 
 use crate::Result;
 use crate::admin::Admin;
+use crate::disk_usage::used_bytes;
 use crate::frames::{Content, ProduceFrame};
 use crate::peer::{self, Peer, Recipe};
 use crate::process::{new_directory, once};
@@ -14,8 +15,6 @@ use crate::rows::{Bench, Row, figure};
 use crate::wire::BATCH_64K;
 use klamm::internal::record::BatchBuilder;
 use klamm::internal::types::{Offset, TimestampMs};
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 const WRITTEN_BYTES: u64 = 20 << 30;
@@ -100,12 +99,6 @@ fn flood(peer: &Peer) -> Result<()> {
         let spawn = |(topic, parts)| scope.spawn(move || write(topic, parts as f64 / 16.0).map_err(|e| e.to_string()));
         Ok(FLOODS.map(spawn).into_iter().try_for_each(|thread| thread.join().expect("producers do not panic"))?)
     })
-}
-
-fn used_bytes(path: &Path) -> u64 {
-    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
-    let files = entries.filter_map(|entry| Some((entry.metadata().ok()?, entry)));
-    files.map(|(file, entry)| file.blocks() * 512 + if file.is_dir() { used_bytes(&entry.path()) } else { 0 }).sum()
 }
 
 fn within_memory(bench: &mut Bench, of: &Peer) -> Result<Vec<f64>> {

@@ -14,6 +14,8 @@ mod cleaning;
 mod cluster;
 mod controller;
 mod disk;
+#[path = "../../tests/support/disk_usage.rs"]
+mod disk_usage;
 mod encryption;
 mod failover;
 mod fetch;

@@ -12,6 +12,7 @@ pub mod certificates;
 pub mod cluster;
 pub mod console;
 pub mod controller;
+pub mod disk_usage;
 mod environment;
 pub mod files;
 pub mod group_member;

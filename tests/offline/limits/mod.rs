@@ -5,6 +5,7 @@ mod generator;
 use crate::support::batch::Batch;
 use crate::support::cluster::Node;
 use crate::support::console::Console;
+use crate::support::disk_usage::used_bytes;
 use crate::support::group_member::{GroupMember, HEARTBEAT};
 use crate::support::nodes::klamm;
 use crate::support::raw::Client;
@@ -14,8 +15,6 @@ use crate::support::transactions::abort_commit_and_begin;
 use crate::support::wait_until;
 use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
 
 const MIB: u64 = 1 << 20;
 const MAX_BYTES: u64 = 32 * MIB;
@@ -25,12 +24,6 @@ const KAFKA_STORAGE_ERROR: i16 = 56;
 
 fn limited(node: Node) -> Node {
     node.env("KLAMM_STORAGE_MAX_SIZE", "32MiB").set(["offsets.topic.num.partitions=2"])
-}
-
-/// The blocks of everything in a directory.
-fn used_bytes(path: &Path) -> u64 {
-    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
-    entries.map(|entry| entry.metadata().map_or(0, |file| file.blocks() * 512) + used_bytes(&entry.path())).sum()
 }
 
 /// Writes so many MiB, in turn to the partitions. Returns the first error code.
