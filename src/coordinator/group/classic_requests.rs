@@ -3,7 +3,7 @@
 use super::GroupContext;
 use super::classic::{Claim, ClassicGroupContext, JoinReply, JoinRequest, LeavingMember, SyncReply, SyncRequest};
 use super::completion::GroupResult;
-use super::history::Departure;
+use super::history::{Departure, Joiner};
 use super::shard::Groups;
 use crate::metadata::ClusterImage;
 use crate::runtime::Done;
@@ -15,9 +15,15 @@ impl GroupCoordinator {
     /// Handles JoinGroup: adds a member, and waits for the others.
     pub async fn join(&self, group: &GroupId, request: JoinRequest) -> JoinReply {
         let (client_id, rebalance_timeout) = (request.client_id.clone(), request.rebalance_timeout);
+        let is_new = request.member_id.as_str().is_empty();
         let reply = self.add_member(group, request).await;
-        if reply.error.is_none() {
-            self.history.record_join(group, &reply.member_id, &client_id, rebalance_timeout);
+        // Most new members first get their id, and then look like any other.
+        if matches!(reply.error, None | Some(GroupError::MemberIdRequired)) {
+            self.history.record_join(
+                group,
+                &reply.member_id,
+                Joiner { client_id: &client_id, rebalance_timeout, is_new },
+            );
         }
         reply
     }

@@ -18,13 +18,22 @@ const ENTRIES_MAX: usize = 4096;
 const WINDOW: Duration = Duration::from_secs(30 * 60);
 /// With fewer rounds in the window, a group does not rebalance again and again.
 const ROUNDS_MIN: usize = 3;
-/// The loop is over if there was no round for this long.
-const QUIET: Duration = Duration::from_secs(10 * 60);
+/// A loop is over after three times its longest pause, within these bounds. Kubernetes doubles the pause before each start.
+const QUIET_MIN: Duration = Duration::from_secs(60);
+const QUIET_MAX: Duration = Duration::from_secs(10 * 60);
 /// A member that leaves sooner may have failed. So may a job that has finished, so more rounds are needed, and in a shorter time.
 const BRIEF_STAY: Duration = Duration::from_secs(20);
 const BRIEF_ROUNDS_MIN: usize = 6;
 const BRIEF_WINDOW: Duration = Duration::from_secs(2 * 60);
 const FIRST_COMMITS_KEPT: Duration = Duration::from_secs(24 * 3600);
+
+/// A member that joins.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Joiner<'a> {
+    pub(crate) client_id: &'a str,
+    pub(crate) rebalance_timeout: Duration,
+    pub(crate) is_new: bool,
+}
 
 /// Why a member is no longer in its group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,6 +92,8 @@ type Entries<T> = VecDeque<(u64, Instant, T)>;
 #[derive(Debug)]
 struct Join {
     member: u64,
+    /// Whether the member is new. One of a classic group joins again in each rebalance.
+    is_first: bool,
     client_id: Box<str>,
     /// The member's `max.poll.interval.ms`.
     rebalance_timeout: Duration,
@@ -95,9 +106,10 @@ struct Round {
 }
 
 impl History {
-    pub(crate) fn record_join(&self, group: &GroupId, member: &MemberId, client_id: &str, rebalance_timeout: Duration) {
+    pub(crate) fn record_join(&self, group: &GroupId, member: &MemberId, joiner: Joiner<'_>) {
+        let Joiner { client_id, rebalance_timeout, is_new } = joiner;
         let client_id = shortened(client_id, QUOTED_BYTES_MAX).into();
-        let join = Join { member: self.hasher.hash_one(member), client_id, rebalance_timeout };
+        let join = Join { member: self.hasher.hash_one(member), is_first: is_new, client_id, rebalance_timeout };
         push(&mut self.recent.lock().joins, self.hasher.hash_one(group), join);
     }
 
@@ -108,11 +120,11 @@ impl History {
         let Some((joined_at, join)) = within(joins, group, WINDOW).rfind(|(_, join)| join.member == member) else {
             return;
         };
-        let stay = joined_at.elapsed();
-        let (rounds, reason) = match explain(departure, stay, join.rebalance_timeout) {
-            Some(reason) => (rounds, reason),
-            None if stay < BRIEF_STAY => (brief_rounds, format!("left {} after it had joined", duration(stay))),
-            None => return,
+        let first = within(joins, group, BRIEF_STAY).find(|(_, join)| join.member == member && join.is_first);
+        let (rounds, reason) = match (explain(departure, joined_at.elapsed(), join.rebalance_timeout), first) {
+            (Some(reason), _) => (rounds, reason),
+            (None, Some((at, _))) => (brief_rounds, format!("left {} after it had joined", duration(at.elapsed()))),
+            (None, None) => return,
         };
         // Members that were lost together cause one round.
         if within(rounds, group, WINDOW).next_back().is_none_or(|(at, _)| at <= joined_at) {
@@ -130,7 +142,10 @@ impl History {
         (client_id, rebalance_timeout): (&str, Option<Duration>),
     ) {
         match action {
-            HeartbeatAction::Join => self.record_join(group, member, client_id, rebalance_timeout.unwrap_or_default()),
+            HeartbeatAction::Join => {
+                let rebalance_timeout = rebalance_timeout.unwrap_or_default();
+                self.record_join(group, member, Joiner { client_id, rebalance_timeout, is_new: true });
+            }
             HeartbeatAction::Leave => self.record_departure(group, member, &Departure::Left(None)),
             HeartbeatAction::Stay(_) | HeartbeatAction::LeaveForNow => {}
         }
@@ -145,11 +160,9 @@ impl History {
         let find = |rounds: &Entries<Round>, window, rounds_min| {
             let rounds = Vec::from_iter(within(rounds, group, window));
             let (at, last) = rounds.last()?;
-            (rounds.len() >= rounds_min && at.elapsed() < QUIET).then(|| RebalanceLoop {
-                rounds: rounds.len(),
-                time: rounds[0].0.elapsed(),
-                last: last.member.clone(),
-            })
+            let longest_pause = rounds.windows(2).map(|pair| pair[1].0 - pair[0].0).max()?;
+            (rounds.len() >= rounds_min && at.elapsed() < (3 * longest_pause).clamp(QUIET_MIN, QUIET_MAX))
+                .then(|| RebalanceLoop { rounds: rounds.len(), time: rounds[0].0.elapsed(), last: last.member.clone() })
         };
         find(&recent.rounds, WINDOW, ROUNDS_MIN).or_else(|| find(&recent.brief_rounds, BRIEF_WINDOW, BRIEF_ROUNDS_MIN))
     }
@@ -214,18 +227,19 @@ mod tests {
     use tokio::time::advance;
 
     const MINUTE: Duration = Duration::from_secs(60);
+    const NEW: Joiner<'_> = Joiner { client_id: "app", rebalance_timeout: Duration::from_secs(300), is_new: true };
 
     /// The loop after these rounds, in each of which three members join and depart together.
     async fn after(rounds: usize, stay: Duration, departure: Departure) -> Option<RebalanceLoop> {
         let (history, group) = (History::default(), GroupId::from("g"));
         for round in 0..rounds {
             let members = ["a", "b", "c"].map(|name| MemberId::from(format!("{name}{round}").as_str()));
-            members.iter().for_each(|member| history.record_join(&group, member, "app", 5 * MINUTE));
+            members.iter().for_each(|member| history.record_join(&group, member, NEW));
             advance(stay).await;
             members.iter().for_each(|member| history.record_departure(&group, member, &departure));
         }
         let found = history.rebalance_loop(&group);
-        advance(QUIET).await;
+        advance((3 * stay).clamp(QUIET_MIN, QUIET_MAX)).await;
         assert_eq!(history.rebalance_loop(&group), None);
         found
     }
@@ -247,6 +261,21 @@ mod tests {
         assert_eq!(after(5, stay, Departure::Left(None)).await, None);
         let found = after(6, stay, Departure::Left(None)).await.unwrap();
         assert_eq!((found.rounds, found.last.reason.as_str()), (6, "left 5.0 s after it had joined"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rolling_deployment_is_no_loop_although_all_members_join_again_at_each_step() {
+        let (history, group) = (History::default(), GroupId::from("g"));
+        let members = Vec::from_iter((0..20).map(|number| MemberId::from(number.to_string().as_str())));
+        for step in 0..10 {
+            history.record_departure(&group, &members[step], &Departure::Left(None));
+            advance(Duration::from_secs(1)).await;
+            for at in step + 1..=step + 10 {
+                history.record_join(&group, &members[at], Joiner { is_new: at == step + 10, ..NEW });
+            }
+            advance(Duration::from_secs(1)).await;
+            assert_eq!(history.rebalance_loop(&group), None);
+        }
     }
 
     #[tokio::test(start_paused = true)]
