@@ -79,6 +79,8 @@ pub(super) struct History {
     topic_rates: HashMap<TopicName, VecDeque<TopicRates>>,
     /// The lag of each group in records.
     group_lags: HashMap<GroupId, VecDeque<i64>>,
+    /// For each group with members, the number of the last samples in a row at which it had some.
+    samples_with_members: HashMap<GroupId, usize>,
     /// Request latencies of the last five minutes.
     times: VecDeque<Vec<RequestStatistics>>,
     sample_count: usize,
@@ -99,6 +101,7 @@ impl History {
             sampled_at: context.services.clock.now(),
             topic_rates: HashMap::new(),
             group_lags: HashMap::new(),
+            samples_with_members: HashMap::new(),
             times: VecDeque::new(),
             sample_count: 0,
             last,
@@ -158,6 +161,9 @@ impl History {
             push(&mut lags, group.records(None));
             self.group_lags.insert(group.id.clone(), lags);
         }
+        let with_members = groups.iter().filter(|group| group.members > 0);
+        let count = |id: &GroupId| self.samples_with_members.get(id).map_or(1, |count| count + 1);
+        self.samples_with_members = with_members.map(|group| (group.id.clone(), count(&group.id))).collect();
     }
 
     /// The samples of the last hour, oldest first.
@@ -172,7 +178,13 @@ impl History {
 
     /// The groups whose lag [`grows`].
     pub(super) fn growing_groups(&self) -> impl Iterator<Item = &GroupId> {
-        self.group_lags.iter().filter(|(_, lags)| grows(lags)).map(|(id, _)| id)
+        self.group_lags.iter().filter(|(_, lags)| grows(lags, RECENT)).map(|(id, _)| id)
+    }
+
+    /// The groups whose lag grows while they have members. That of a periodic job also grows between its runs.
+    pub(super) fn groups_falling_behind(&self) -> impl Iterator<Item = &GroupId> {
+        let falls_behind = |(id, samples): &(&GroupId, &usize)| grows(&self.group_lags[*id], RECENT.min(**samples));
+        self.samples_with_members.iter().filter(falls_behind).map(|(id, _)| id)
     }
 
     /// The current rates of a topic.
@@ -210,9 +222,9 @@ impl History {
     }
 }
 
-/// Whether the lag of a group is growing: in the last five minutes, all later values exceed all earlier ones.
-fn grows(lags: &VecDeque<i64>) -> bool {
-    let recent: Vec<i64> = lags.iter().skip(lags.len().saturating_sub(RECENT)).copied().collect();
+/// Whether the lag of a group is growing: in this many last samples, all later values exceed all earlier ones.
+fn grows(lags: &VecDeque<i64>, samples: usize) -> bool {
+    let recent: Vec<i64> = lags.iter().skip(lags.len().saturating_sub(samples)).copied().collect();
     let (earlier, later) = recent.split_at(recent.len() / 2);
     earlier.len() >= GROWTH_MIN && earlier.iter().max() < later.iter().min()
 }
@@ -252,12 +264,21 @@ mod tests {
 
     #[test]
     fn a_lag_grows_when_all_later_values_exceed_the_earlier_ones() {
-        let grows = |lags: &[i64]| grows(&lags.iter().copied().collect());
+        let grows = |lags: &[i64]| grows(&lags.iter().copied().collect(), RECENT);
         assert!(grows(&[0, 5, 3, 9, 8, 12]));
         assert!(grows(&(0..500).collect::<Vec<_>>()));
         assert!(!grows(&[0, 5, 10]), "too few to say");
         assert!(!grows(&[7; 60]) && !grows(&[0, 90, 10, 80, 5, 95]) && !grows(&[9, 8, 7, 6, 5, 4]));
         // Values from an hour ago do not matter.
         assert!(!grows(&[vec![0; 300], vec![50; 60]].concat()));
+    }
+
+    #[test]
+    fn a_job_that_has_just_started_has_no_trend() {
+        let lags = VecDeque::from_iter(0..360);
+        assert_eq!(
+            [0, 1, 5, 6].map(|samples_with_members| grows(&lags, samples_with_members)),
+            [false, false, false, true]
+        );
     }
 }

@@ -51,8 +51,10 @@ pub async fn application_findings(
         backlogs.retain(|backlog| alarms.is_empty() || backlog.group != *id);
         findings.extend(alarms);
     }
-    if let more @ 1.. = troubled.len().saturating_sub(NAMED_MAX) {
-        let problem = format!("More groups that make no progress: {}.", count(more));
+    let unnamed = BTreeSet::from_iter(troubled.iter().skip(NAMED_MAX));
+    backlogs.retain(|backlog| !unnamed.contains(&backlog.group));
+    if !unnamed.is_empty() {
+        let problem = format!("More groups that make no progress: {}.", count(unnamed.len()));
         findings.push(Harm::Delay.finding("more_stuck_groups", problem, "Run `klamm lag`.").at("groups"));
     }
     findings.extend(backlog_findings(backlogs));

@@ -26,7 +26,7 @@ impl Reporter for RunningBroker {
     }
 
     fn group_lags(&self) -> Vec<(GroupLag, bool)> {
-        let growing = HashSet::<GroupId>::from_iter(self.history.lock().growing_groups().cloned());
+        let growing = HashSet::<GroupId>::from_iter(self.history.lock().groups_falling_behind().cloned());
         let with_trend = |group: GroupLag| {
             let is_growing = growing.contains(&group.id);
             (group, is_growing)
@@ -149,6 +149,7 @@ fn add_history(report: &mut Report, history: &History, query: &Query) {
     }
     if query.trends {
         report.growing_groups = history.growing_groups().map(ToString::to_string).collect();
+        report.groups_falling_behind = Some(history.groups_falling_behind().map(ToString::to_string).collect());
     }
     if let Some(lags) = query.group.as_deref().and_then(|id| history.group_lags(&id.into())) {
         report.lags = lags.iter().copied().collect();

@@ -57,6 +57,8 @@ pub(in crate::console) struct Report {
     pub restart_obstacles: RestartObstacles,
     /// The groups that the broker coordinates, and whose lag is growing.
     pub growing_groups: HashSet<String>,
+    /// Those whose lag grows while they have members. Earlier releases do not report them.
+    pub groups_falling_behind: Option<HashSet<String>>,
     /// The series of a group's lag in records.
     pub lags: Vec<i64>,
     /// The software at each address at which all clients use the same.
