@@ -7,7 +7,7 @@
 use crate::runtime::logging::warn;
 use crate::security::{Operation, Principal, Resource};
 use crate::types::text::{argument, count, duration, name, quoted};
-use crate::types::{Finding, Harm, QUOTED_BYTES_MAX, shortened};
+use crate::types::{Finding, Harm, QUOTED_BYTES_MAX, is_internal, shortened};
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -70,6 +70,11 @@ struct Entry {
 
 impl Refusals {
     pub(crate) fn record(&self, refusal: &Refusal<'_>) {
+        // Tools ask for the internal topics to find the coordinators, and do without an answer.
+        let only_describes = matches!(refusal.cause, Cause::MissingPermission(Operation::Describe));
+        if only_describes && matches!(refusal.resource, Resource::Topic(topic) if is_internal(topic)) {
+            return;
+        }
         if let Some(count) = self.count(refusal, Instant::now()) {
             refusal.log(count);
         }
@@ -239,6 +244,18 @@ mod tests {
         assert!(problem.contains("3 times"), "{problem}");
         tokio::time::advance(KEPT).await;
         assert_eq!(refusals.findings(), []);
+    }
+
+    #[test]
+    fn an_internal_topic_is_reported_unless_a_client_only_describes_it() {
+        let (principal, host) = (&Principal::user("ada"), IpAddr::from([127, 0, 0, 1]));
+        let findings = [Operation::Describe, Operation::Read].map(|operation| {
+            let (refusals, resource) = (Refusals::default(), Resource::Topic("__consumer_offsets"));
+            let cause = Cause::MissingPermission(operation);
+            refusals.record(&Refusal { resource, cause, detail: "", client_id: "klamm", principal, host });
+            refusals.findings().len()
+        });
+        assert_eq!(findings, [0, 1]);
     }
 
     #[test]
