@@ -115,8 +115,10 @@ impl Case<'_> {
     fn uncommitted(&self) -> Option<Remark> {
         let lag = self.facts.lag;
         let uncommitted = lag.uncommitted_partitions();
+        // The commits in topics that the reader may not describe are hidden too.
+        let may_hide_commits = lag.unknown_partitions() > 0 || lag.partitions.len() < self.assigned.len();
         let causes = "A consumer may be stuck at its first record, may have started at the end, or may never commit.";
-        if lag.partitions.is_empty() || lag.partitions.iter().any(|lag| lag.committed.is_some()) {
+        if may_hide_commits || lag.partitions.is_empty() || lag.partitions.iter().any(|lag| lag.committed.is_some()) {
             let fact = format!(
                 "has no commit in {}; the lag there counts from the first offset",
                 counted(uncommitted, "partition")

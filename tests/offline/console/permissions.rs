@@ -81,6 +81,10 @@ fn users_see_only_what_their_acls_allow() {
     assert_eq!(each(&ada.json("/topics?internal=1")["topics"], "name"), json!(["open"]));
     assert_eq!(each(&ada.json("/groups")["groups"], "lag"), json!([1]));
     assert_eq!(each(&operator.json("/groups?q=open")["groups"], "lag"), json!([2]));
+    assert_eq!(
+        [&ada, &operator].map(|viewer| viewer.json("/group?id=open")["charts"].as_array().unwrap().len()),
+        [0, 1]
+    );
     for records in ["messages", "0/0", "0/0/value", "download?format=csv"] {
         assert!(ada.get(&format!("/topics/open/{records}")).1.contains("in-open"), "{records}");
         for (viewer, topic) in [(&ada, "closed"), (&ada, "missing"), (&bob, "open")] {
@@ -106,6 +110,29 @@ fn users_see_only_what_their_acls_allow() {
         assert_eq!(ada.get(path).0, 403, "{path}");
     }
     assert!(ada.json("/")["broker"].is_null() && ada.json("/topics/open")["clients"].is_null());
+}
+
+#[test]
+fn health_names_only_the_groups_and_counts_only_the_topics_that_a_user_may_see() {
+    let (broker, _) = start(&format!("[kafka]\n{AUTHORIZER}\n\"allow.everyone.if.no.acl.found\" = true"));
+    let shell = Shell::new(broker.address());
+    shell.output(
+        r#"for topic in open closed; do
+             klamm topic create $topic -p 1 retention.ms=-1
+             echo '{"value": "old", "ts": 1700000000000}' | klamm produce $topic -J
+             for group in open closed; do klamm group seek $group -t $topic --to 0 -y; done
+           done"#,
+    );
+    let backlogs = || {
+        let notes = shell.output("klamm cluster health 2>&1");
+        let about_groups = notes.lines().filter_map(|line| line.strip_prefix("klamm: note: Group ")?.split_once(','));
+        Vec::from_iter(about_groups.map(|(backlog, _)| backlog.to_owned()))
+    };
+    assert_eq!(backlogs(), ["closed is behind: 2 unread records", "open is behind: 2 unread records"]);
+    shell.output(
+        "for resource in '--topic closed' '--group closed' --cluster; do klamm acl create --user carol --operation all $resource; done",
+    );
+    assert_eq!(backlogs(), ["open is behind: 1 unread record"]);
 }
 
 #[test]

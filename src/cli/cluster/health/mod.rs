@@ -74,15 +74,18 @@ pub async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitC
 
 /// Adds the findings that need further requests, and those about applications.
 async fn investigate(examined: &Examination, assessment: &mut Assessment, settings: &Settings) -> Result<(), Error> {
-    let brokers = Vec::from_iter(examined.reports.iter().filter(|(_, report)| report.is_ok()).map(|(id, _)| *id));
-    if brokers.is_empty() {
+    // A user without Describe on the cluster gets no report, but may still see groups.
+    let responds = |id: &i32| examined.survey.is_serving(*id) && examined.reports.get(id).is_none_or(Result::is_ok);
+    let has_reports = examined.reports.values().any(Result::is_ok);
+    let brokers = Vec::from_iter(examined.survey.brokers.keys().copied().filter(responds));
+    if brokers.is_empty() || !has_reports && examined.survey.quorum != QuorumResponse::Hidden {
         return Ok(());
     }
     let admin = Cluster::connect(settings.clone()).await?.admin();
     let applications = Applications::from_brokers(&admin, brokers).await;
     let findings = application_findings(&admin, applications, &|_| true).await;
     assessment.others.extend(findings.into_iter().map(|finding| Located { finding, partition: None }));
-    examined.investigate(assessment, &admin).await
+    if has_reports { examined.investigate(assessment, &admin).await } else { Ok(()) }
 }
 
 /// The damage that the running brokers have found.

@@ -119,7 +119,7 @@ impl Page for AnyGroup {
 }
 
 fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
-    let FoundGroup { group: described, mut lag, coordinator } = found;
+    let FoundGroup { group: described, mut lag, coordinator, hides_topics } = found;
     confirm_ends(request, &mut lag);
     let query = Query {
         group: Some(lag.id.to_string()),
@@ -128,7 +128,8 @@ fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
         ..Query::default()
     };
     let reports = Reports::from_brokers(request, [coordinator], &query);
-    let report = reports.get(coordinator);
+    // The history has the lag in all topics.
+    let report = reports.get(coordinator).filter(|_| !hides_topics);
     let history = report.map_or(&[][..], |report| report.lags.as_slice());
     let chart = |report: &Report| {
         let values = report.lags.iter().map(|lag| *lag as f64);

@@ -33,6 +33,8 @@ pub(super) struct FoundGroup {
     pub(super) group: Group,
     pub(super) lag: GroupLag,
     pub(super) coordinator: i32,
+    /// Whether the lag leaves out topics that the viewer may not see.
+    pub(super) hides_topics: bool,
 }
 
 /// The names of all groups, also of those that the viewer may not see.
@@ -101,9 +103,11 @@ pub(super) fn find(request: &PageRequest) -> Result<FoundGroup, HttpError> {
     let positions = request.admin.positions_at(coordinator, std::slice::from_ref(&group));
     let mut lags = brokers::ask(request, coordinator, positions)?;
     lags.iter_mut().for_each(|lag| add_local_state(request, lag));
+    let mut partitions = lags.iter().flat_map(|lag| &lag.partitions);
+    let hides_topics = partitions.any(|lag| !request.may_describe(Resource::Topic(lag.partition.topic.as_str())));
     let Groups { consumers, shared } = complete(request, lags);
     let lag = consumers.into_iter().chain(shared).next().expect("there is a lag for each group");
-    Ok(FoundGroup { group, lag, coordinator })
+    Ok(FoundGroup { group, lag, coordinator, hides_topics })
 }
 
 /// The wanted groups that the viewer may see, without the lag in partitions on other brokers.
