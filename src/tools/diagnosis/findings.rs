@@ -17,6 +17,8 @@ use std::time::Duration;
 
 /// The groups or topics that the findings of one kind name.
 const NAMED_MAX: usize = 5;
+/// The coordinator of the redrives' group may be down. Dead letters are then counted from the start of their topic.
+const COMMITS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Where to look for findings. It has only groups and topics that the reader may describe.
 pub struct Applications {
@@ -120,17 +122,18 @@ async fn dead_letters(admin: &Admin, topics: &BTreeSet<String>) -> Result<Vec<Fi
     if ranges.is_empty() {
         return Ok(Vec::new());
     }
-    let commits = admin.committed(redrive::GROUP).await.unwrap_or_default();
+    let commits = Admin::new(admin.router().with_timeout(COMMITS_TIMEOUT)).committed(redrive::GROUP).await.ok();
     let mut counts: BTreeMap<&str, i64> = BTreeMap::new();
     for (partition, offsets) in &ranges {
-        let sent = commits.get(partition).copied().unwrap_or(0);
+        let sent = commits.as_ref().and_then(|commits| commits.get(partition)).copied().unwrap_or(0);
         *counts.entry(&partition.0).or_default() += (offsets.end - sent.max(offsets.start)).max(0);
     }
     let mut counts = Vec::from_iter(counts.into_iter().filter(|(_, letters)| *letters > 0));
     counts.sort_by_key(|(_, letters)| Reverse(*letters));
     let findings = counts.into_iter().take(NAMED_MAX).map(|(topic, letters)| {
         // A redrive with conditions sends dead letters beyond its committed offset.
-        let bound = if commits.keys().any(|(other, _)| other == topic) { "up to " } else { "" };
+        let is_exact = commits.as_ref().is_some_and(|commits| commits.keys().all(|(other, _)| other != topic));
+        let bound = if is_exact { "" } else { "up to " };
         let problem = format!("Topic {topic} has {bound}{}.", counted(letters, "dead letter"));
         let next_step = "Their headers say why each record failed. Fix the cause, then send them back with a redrive.";
         Harm::Notice.finding("dead_letters", problem, next_step).at(format!("topics/{topic}/messages"))
