@@ -2,12 +2,12 @@
 
 #![allow(unsafe_code)]
 
+#[cfg(feature = "cli")]
 use super::values::ServiceState;
 use super::values::Usage;
 use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Resource, getrlimit};
 use std::fs;
-#[cfg(feature = "cli")]
 use std::path::Path;
 use std::sync::LazyLock;
 use std::time::Duration;
