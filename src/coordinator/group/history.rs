@@ -270,9 +270,10 @@ mod tests {
         for step in 0..10 {
             history.record_departure(&group, &members[step], &Departure::Left(None));
             advance(Duration::from_secs(1)).await;
-            for at in step + 1..=step + 10 {
-                history.record_join(&group, &members[at], Joiner { is_new: at == step + 10, ..NEW });
+            for member in &members[step + 1..step + 10] {
+                history.record_join(&group, member, Joiner { is_new: false, ..NEW });
             }
+            history.record_join(&group, &members[step + 10], NEW);
             advance(Duration::from_secs(1)).await;
             assert_eq!(history.rebalance_loop(&group), None);
         }
