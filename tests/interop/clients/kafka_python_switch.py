@@ -20,6 +20,8 @@ def consume(task: Task) -> None:
         task.report("ready")
     else:
         consumer = KafkaConsumer(task.topic, group_id=task.name, auto_commit_interval_ms=200, **settings)
+        # Without metadata, it assigns nothing and joins again. If `poll` returns during that join, the library never completes it.
+        consumer.topics()
     while not task.finish.is_set():
         try:
             records = consumer.poll(500)
