@@ -9,5 +9,8 @@ use std::time::Instant;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    // By default it keeps freed memory for seconds, which `max_memory` does not count.
+    #[cfg(target_env = "musl")]
+    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
     klamm::cli::run(Instant::now(), env!("KLAMM_VERSION"))
 }
