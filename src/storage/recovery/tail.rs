@@ -33,7 +33,6 @@ const MATCHES_MAX: u32 = 16;
 const LENGTH_FIELD: Range<usize> = 8..12;
 const CODEC_FIELD: usize = 22;
 const READ_BYTES: u64 = 256 << 10;
-static ZEROS: [u8; READ_BYTES as usize] = [0; READ_BYTES as usize];
 
 /// Classifies the bytes from `position` on in a file of `length` bytes. There must be no whole batch at `position`.
 pub(crate) fn inspect(file: &File, position: u64, length: u64) -> io::Result<Tail> {
@@ -133,8 +132,7 @@ fn last_of(file: &File, range: &Range<u64>) -> io::Result<Option<u64>> {
     while position < range.end {
         block.resize(READ_BYTES.min(range.end - position) as usize, 0);
         file.read_exact_at(&mut block, position)?;
-        // Comparing whole blocks is fast. Checking each byte took a millisecond per log.
-        if block != ZEROS[..block.len()]
+        if !is_zero(&block)
             && let Some(last) = block.iter().rposition(|byte| *byte != 0)
         {
             end = Some(position + last as u64 + 1);
@@ -142,6 +140,12 @@ fn last_of(file: &File, range: &Range<u64>) -> io::Result<Option<u64>> {
         position += block.len() as u64;
     }
     Ok(end)
+}
+
+/// Checking each byte takes a millisecond per log. So does a comparison with zeros in the static program, whose `memcmp` is slow.
+fn is_zero(bytes: &[u8]) -> bool {
+    let (words, rest) = bytes.as_chunks::<16>();
+    words.iter().fold(0, |bits, word| bits | u128::from_ne_bytes(*word)) == 0 && rest.iter().all(|byte| *byte == 0)
 }
 
 #[cfg(test)]
@@ -164,6 +168,14 @@ mod tests {
         let file = tempfile::tempfile().unwrap();
         file.write_all_at(bytes, 0).unwrap();
         inspect(&file, 0, bytes.len() as u64).unwrap()
+    }
+
+    #[test]
+    fn a_set_bit_is_found_at_each_position() {
+        for length in 0..50 {
+            assert!(is_zero(&vec![0; length]));
+            assert!((0..length).all(|at| !is_zero(&Vec::from_iter((0..length).map(|other| u8::from(other == at))))));
+        }
     }
 
     fn with_zeros(mut bytes: Vec<u8>) -> Vec<u8> {
