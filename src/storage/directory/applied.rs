@@ -46,10 +46,11 @@ impl DataDirectory {
         // A power failure may itself have taken a new directory.
         if self.provenance == Provenance::Killed {
             let missing = self.shared.created.missing();
-            let unlisted =
-                missing.iter().filter(|name| is_selected(name) && checkpoints.lines(name).high_watermark.is_none());
-            let first_record = Lines { high_watermark: Some(Offset(1)), ..Lines::default() };
-            let lines = Vec::from_iter(unlisted.map(|name| (name, first_record)));
+            let selected = missing.iter().filter(|name| is_selected(name)).map(|name| (name, checkpoints.lines(name)));
+            // A checkpoint can come between the first record's sync and its commit.
+            let unlisted = selected.filter(|(_, lines)| lines.high_watermark <= Some(Offset::ZERO));
+            let with_record = |lines| Lines { high_watermark: Some(Offset(1)), ..lines };
+            let lines = Vec::from_iter(unlisted.map(|(name, lines)| (name, with_record(lines))));
             checkpoints.change(self.disk(), &self.path, &lines)?;
         }
         for (name, lines) in checkpoints.all() {

@@ -2,7 +2,7 @@
 
 use super::{Disk, NOW, batch, partition, try_append};
 use crate::config::Threshold;
-use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition};
+use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, TopicPartition};
 use crate::{AppendError, Bound};
 use std::fs;
 use std::time::Duration;
@@ -42,6 +42,32 @@ fn a_directory_that_is_lost_right_after_its_first_record_is_noticed() {
         assert!(!disk.open_directory().lacks_directories());
         fs::remove_dir_all(disk.directory()).unwrap();
         assert!(disk.open_directory().lacks_directories());
+    }
+}
+
+#[test]
+fn a_lost_directory_is_damage_wherever_the_checkpoint_came() {
+    let metadata_end = OffsetAndEpoch { offset: Offset(5), epoch: LeaderEpoch(1) };
+    for checkpoint_after in [None, Some(0), Some(1)] {
+        let disk = Disk::new(1000);
+        let (directory, log) = disk.open();
+        directory.save_boot_record(|| vec![log.clone()]).unwrap();
+        directory.save_applied(metadata_end);
+        log.lock().create_files().unwrap();
+        for records in 0..2 {
+            if checkpoint_after == Some(records) {
+                directory.checkpoint(std::slice::from_ref(&log)).unwrap();
+            }
+            try_append(&log, &[batch(1, 10)]).unwrap();
+        }
+        drop((directory, log));
+        fs::remove_dir_all(disk.directory()).unwrap();
+
+        let mut directory = disk.open_directory();
+        directory.set_metadata_end(metadata_end);
+        directory.mark_missing_directories(|_| true).unwrap();
+        let opened = disk.open_log(&directory);
+        assert!(opened.is_err_and(|error| error.is_damage()), "a checkpoint after {checkpoint_after:?} records");
     }
 }
 
