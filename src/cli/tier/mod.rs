@@ -1,6 +1,7 @@
-//! `klamm tier`: shows, flushes, claims and verifies the bucket of a cluster.
+//! `klamm tier`: shows, flushes, claims and verifies the bucket of a cluster, and discards its objects.
 
 mod claim;
+mod discard;
 pub(super) mod restore;
 pub(super) mod status;
 mod undo;
@@ -41,6 +42,16 @@ pub(super) enum Command {
         #[arg(long)]
         deep: bool,
     },
+    /// Delete from a bucket what `klamm tier verify` reports: a damaged object, set-aside records, or a topic that the cluster lacks.
+    Discard {
+        /// URL of the bucket, such as s3://bucket/prefix.
+        url: String,
+        /// Keys below the URL, such as topics/ID/0/manifest.json or topics/ID. What is intact and in use is refused.
+        #[arg(required = true, value_name = "KEY")]
+        keys: Vec<String>,
+        #[command(flatten)]
+        confirmation: Confirmation,
+    },
 }
 
 pub(super) fn run(ClusterCommand { command, connection, output }: &ClusterCommand<Command>) -> ExitCode {
@@ -53,6 +64,7 @@ pub(super) fn run(ClusterCommand { command, connection, output }: &ClusterComman
         Command::Verify { url, deep } => {
             run_to_end(print_verified(url, if *deep { Depth::Checksums } else { Depth::Sizes }, *output))
         }
+        Command::Discard { url, keys, confirmation } => run_to_end(discard::run(url, keys, *confirmation)),
     }
 }
 

@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-const MANIFEST: &str = "manifest.json";
 const SET_ASIDE: &str = ".set-aside.json";
 const DISPLACED: &str = ".displaced.json";
 const REPLACED: &str = ".replaced.json";
@@ -46,6 +45,8 @@ pub fn offsets_of(name: &str) -> Option<Range<Offset>> {
 }
 
 impl Folder {
+    pub const MANIFEST: &str = "manifest.json";
+
     /// The topics that have objects.
     pub async fn topics(store: &Store) -> Result<Vec<TopicId>, Error> {
         Ok(store.list(TOPICS).await?.folders.iter().filter_map(|name| name.parse().ok()).collect())
@@ -140,7 +141,7 @@ impl Folder {
     }
 
     pub async fn manifest(&self) -> Result<Option<(Manifest, Version)>, Error> {
-        self.read_manifest(MANIFEST).await
+        self.read_manifest(Folder::MANIFEST).await
     }
 
     /// The manifest, which must exist.
@@ -149,11 +150,11 @@ impl Folder {
     }
 
     pub fn missing_manifest(&self) -> Error {
-        Error::Missing(self.key(MANIFEST))
+        Error::Missing(self.key(Folder::MANIFEST))
     }
 
     pub async fn write_manifest(&self, manifest: &Manifest, condition: Condition) -> Result<Version, Error> {
-        let key = self.key(MANIFEST);
+        let key = self.key(Folder::MANIFEST);
         manifest.check().map_err(|what| Error::damaged(&format!("the next version of {key}"), what))?;
         self.store.put(&key, document::encode(manifest), condition).await
     }

@@ -26,5 +26,5 @@ pub use error::{Error, intact};
 pub use folder::{Folder, offsets_of};
 pub use manifest::{Description, Manifest, PART_BYTES, Part, Replaced, Run, Sweep};
 pub use reader::{Pending, RemoteLog};
-pub use store::{Condition, Pages, SMALL_UPLOAD_BYTES_MAX, Store, Version};
+pub use store::{CLUSTER_KEY, Condition, Pages, SMALL_UPLOAD_BYTES_MAX, Store, TOPICS, Version};
 pub use throttle::Throttle;

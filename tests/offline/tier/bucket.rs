@@ -64,6 +64,12 @@ impl Bucket {
         klamm(&[&["tier", "verify", &self.url()], options].concat())
     }
 
+    /// Runs `klamm tier discard` for the object or folder at this path.
+    pub fn discard(&self, path: &Path, answer: &str) -> Finished {
+        let key = path.strip_prefix(self.path()).unwrap().to_str().unwrap().to_owned();
+        klamm(&["tier", "discard", &self.url(), &key, answer])
+    }
+
     pub fn assert_intact(&self) {
         self.verify(&["--deep"]).expect_success("klamm tier verify");
     }

@@ -6,6 +6,7 @@ mod cluster;
 mod copies;
 mod damage;
 mod deletion;
+mod discard;
 mod format;
 mod mistakes;
 mod operating;

@@ -7,9 +7,9 @@ use std::io;
 use std::time::Duration;
 
 /// The object that every bucket has.
-pub(in crate::remote) const CLUSTER_KEY: &str = "cluster.json";
+pub const CLUSTER_KEY: &str = "cluster.json";
 /// The folder with the records.
-pub(in crate::remote) const TOPICS: &str = "topics";
+pub const TOPICS: &str = "topics";
 /// The folder for the test of conditional writes.
 pub(super) const PROBES: &str = "probes";
 

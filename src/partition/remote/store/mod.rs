@@ -9,7 +9,7 @@ mod cloud;
 mod files;
 mod pages;
 
-pub(super) use backend::{CLUSTER_KEY, TOPICS};
+pub use backend::{CLUSTER_KEY, TOPICS};
 pub use backend::{Condition, Version};
 pub use pages::Pages;
 
