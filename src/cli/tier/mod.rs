@@ -42,11 +42,9 @@ pub(super) enum Command {
         #[arg(long)]
         deep: bool,
     },
-    /// Delete from a bucket what `klamm tier verify` reports: a damaged object, set-aside records, or a topic that the cluster lacks.
+    /// Delete from the cluster's bucket a damaged object that the cluster can replace, set-aside records, or a topic that the cluster lacks.
     Discard {
-        /// URL of the bucket, such as s3://bucket/prefix.
-        url: String,
-        /// Keys below the URL, such as topics/ID/0/manifest.json or topics/ID. What is intact and in use is refused.
+        /// Keys as `klamm tier verify` prints them, such as topics/ID/0/manifest.json or topics/ID.
         #[arg(required = true, value_name = "KEY")]
         keys: Vec<String>,
         #[command(flatten)]
@@ -64,7 +62,9 @@ pub(super) fn run(ClusterCommand { command, connection, output }: &ClusterComman
         Command::Verify { url, deep } => {
             run_to_end(print_verified(url, if *deep { Depth::Checksums } else { Depth::Sizes }, *output))
         }
-        Command::Discard { url, keys, confirmation } => run_to_end(discard::run(url, keys, *confirmation)),
+        Command::Discard { keys, confirmation } => {
+            with_cluster(connection, async |cluster| discard::run(cluster, keys, *confirmation).await)
+        }
     }
 }
 

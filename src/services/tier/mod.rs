@@ -3,7 +3,7 @@
 //! Invariants:
 //! * only the cluster that has claimed a bucket writes to it, and offloads segments;
 //! * a segment leaves a disk only after that replica has found its records in the bucket;
-//! * a broker deletes an object only if its offsets are below the log start, or if objects that exist have them too.
+//! * an object is deleted only if its offsets are below the log start, or if objects that exist have them too.
 //!
 //! | work | runs on | file |
 //! |---|---|---|
@@ -11,7 +11,7 @@
 //! | back up the metadata, take cuts, remove deleted topics | the unfenced broker with the lowest id | `custodian.rs`, `cut/`, `removals.rs` |
 //! | upload, apply retention, sweep | the leader of each partition | `replica/` |
 //! | offload segments; start a new replica | each replica | `replica/` |
-//! | restore, verify, discard | the command line | `restore/`, `verify.rs`, `discard.rs` |
+//! | restore, verify | the command line | `restore/`, `verify.rs` |
 //!
 //! Choices:
 //! * An aborted transaction is listed with the part that contains its marker. A part can be uploaded before its
@@ -33,7 +33,6 @@ pub(crate) mod copies;
 mod custodian;
 mod cut;
 mod deletions;
-pub mod discard;
 mod failure;
 mod history;
 mod manifests;

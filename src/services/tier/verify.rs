@@ -131,7 +131,7 @@ async fn verify_manifest(folder: &Folder, manifest: &Manifest, depth: Depth) -> 
         verified.notes.push(format!("{} lists parts of {name} that no manifest has", folder.key(list)));
     } else if listed.keys().any(|name| Folder::is_part_beyond(name, manifest.end)) {
         verified.notes.push(format!(
-            "{name} has parts beyond its manifest: an upload is unfinished, or the manifest is an old version"
+            "{name} has parts beyond its manifest: they were set aside, an upload is unfinished, or the manifest is an old version"
         ));
     }
     let live = manifest.log_start..manifest.end;

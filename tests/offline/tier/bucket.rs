@@ -14,7 +14,7 @@ use crate::support::files::memory_directory;
 use crate::support::nodes::klamm;
 use crate::support::process::Finished;
 use crate::support::requests::Topic;
-use crate::support::tiered::{with_backup, with_bucket};
+use crate::support::tiered::{tier, with_backup, with_bucket};
 use crate::support::wait_until;
 
 /// Its methods for a topic concern partition 0.
@@ -64,10 +64,13 @@ impl Bucket {
         klamm(&[&["tier", "verify", &self.url()], options].concat())
     }
 
-    /// Runs `klamm tier discard` for the object or folder at this path.
-    pub fn discard(&self, path: &Path, answer: &str) -> Finished {
-        let key = path.strip_prefix(self.path()).unwrap().to_str().unwrap().to_owned();
-        klamm(&["tier", "discard", &self.url(), &key, answer])
+    /// The key of the object or folder at this path.
+    pub fn key(&self, path: &Path) -> String {
+        path.strip_prefix(self.path()).unwrap().to_str().unwrap().to_owned()
+    }
+
+    pub fn discard(&self, broker: &Broker, path: &Path, answer: &str) -> Finished {
+        tier(broker, &["discard", &self.key(path), answer])
     }
 
     pub fn assert_intact(&self) {

@@ -194,7 +194,7 @@ fn set_aside_records_are_reported_only_while_their_manifest_exists() {
     let name = bucket.objects(&topic).into_iter().find(|name| name.ends_with(".set-aside.json")).unwrap();
     let path = bucket.folder(&topic).join(name);
     let manifest = fs::read(&path).unwrap();
-    bucket.discard(&path, "--yes").expect_success("klamm tier discard");
+    bucket.discard(&copy, &path, "--yes").expect_success("klamm tier discard");
     assert_eq!(are_reported(), [false; 2]);
     assert_eq!(bucket.manifest(&topic)["set_aside_end"], 4, "mirrors rely on it");
     put(&path, &manifest);
