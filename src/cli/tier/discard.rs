@@ -4,21 +4,24 @@
 //! * a damaged object is deleted only if this cluster can write it again;
 //! * an intact one is deleted only if its records were set aside, or if its topic is unknown to the cluster that writes to the bucket.
 
+use super::status::POLL_PAUSE;
 use crate::client::{Cluster, Isolation, OffsetSpec};
 use crate::output::report_done;
 use crate::remote::{self, CLUSTER_KEY, ClusterRecord, Folder, Store, TOPICS, intact, offsets_of};
 use crate::types::{Offset, PartitionIndex, TopicId};
-use crate::{Confirmation, Failure, printable, usage};
-use klamm_services::tier::query::gather;
+use crate::{Confirmation, FAILED, Failure, printable, usage};
+use klamm_services::tier::query::{Query, ask_all, gather};
 use klamm_services::tier::report::Report;
 use std::ops::Range;
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 const UNKNOWN: &str = "the bucket has no such object or topic. Give a key as `klamm tier verify` prints it: cluster.json, topics/ID, \
                        or topics/ID/PARTITION/NAME";
 /// The timestamp with which ListOffsets returns the first offset on the leader's disk (KIP-405).
 const EARLIEST_LOCAL: i64 = -4;
+const WAIT: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(cluster: &Cluster, keys: &[String], confirmation: Confirmation) -> Result<ExitCode, Failure> {
     cluster.metadata(Some(Vec::new())).await?;
@@ -35,6 +38,16 @@ pub(super) async fn run(cluster: &Cluster, keys: &[String], confirmation: Confir
             match (Candidate { cluster, report: &report, store: &store, key }).check().await?.1 {
                 Target::Object => store.delete(vec![key.clone()]).await?,
                 Target::Topic(folders) => delete_folders(&store, &folders).await?,
+                Target::Replaced(folder, offset) => {
+                    store.delete(vec![key.clone()]).await?;
+                    if !replace(cluster, &folder, offset).await? {
+                        eprintln!(
+                            "klamm: discarded {}, but the backup still lacks its records. Keep the disks until `klamm tier verify` passes",
+                            printable(key)
+                        );
+                        return Ok(ExitCode::from(FAILED));
+                    }
+                }
             }
             report_done(format_args!("discarded {}", printable(key)));
         }
@@ -44,6 +57,8 @@ pub(super) async fn run(cluster: &Cluster, keys: &[String], confirmation: Confir
 
 enum Target {
     Object,
+    /// A part or an index, with one of its offsets.
+    Replaced(Folder, Offset),
     Topic(Vec<Folder>),
 }
 
@@ -74,26 +89,31 @@ impl Candidate<'_> {
                     folder.map(|(topic_id, partition)| Folder { store: self.store.clone(), topic_id, partition });
                 let folder =
                     folder.filter(|folder| folder.key(name) == self.key).ok_or_else(|| self.refused(UNKNOWN))?;
-                Ok((self.check_object(&folder, name).await?, Target::Object))
+                self.check_object(folder, name).await
             }
             _ => Err(self.refused(UNKNOWN)),
         }
     }
 
-    async fn check_object(&self, folder: &Folder, name: &str) -> Result<String, Failure> {
+    async fn check_object(&self, folder: Folder, name: &str) -> Result<(String, Target), Failure> {
         if (name != Folder::MANIFEST && offsets_of(name).is_none()) || self.store.size(self.key).await?.is_none() {
             return Err(self.refused(UNKNOWN));
         }
         let topic = self.topic_name(folder.topic_id).await?.filter(|topic| self.report.topics.contains_key(topic));
-        let topic = topic.ok_or_else(|| self.refused("this cluster neither tiers nor backs up its topic"))?;
+        let topic = topic.ok_or_else(|| {
+            self.refused("this cluster neither tiers nor backs up its topic, so nothing would replace it")
+        })?;
         let partition = format!("{topic}-{}", folder.partition);
         if Folder::is_protector(name) {
-            return Ok(format!("The records of {partition} that it has set aside are given up."));
+            let effect =
+                format!("The records of {partition} that it has set aside are given up, also if a claim is undone.");
+            return Ok((effect, Target::Object));
         }
         let manifest = folder.expect_manifest().await;
         let Some(offsets) = offsets_of(name) else {
             self.expect_damaged(manifest)?;
-            return Ok(format!("The leader of {partition} writes it again, from its memory, its disk or the parts."));
+            let effect = format!("The leader of {partition} writes it again, from its memory, its disk or the parts.");
+            return Ok((effect, Target::Object));
         };
         let manifest = manifest?;
         let run = manifest.runs.iter().find(|run| run.name == name);
@@ -105,13 +125,14 @@ impl Candidate<'_> {
             self.expect_damaged(folder.download(&part).await)?;
         }
         // An index is replaced by an upload of the whole log.
-        let needed = if run.is_some() { Offset::ZERO..offsets.end } else { offsets };
+        let needed = if run.is_some() { Offset::ZERO..offsets.end } else { offsets.clone() };
         if !self.leader_has((topic, folder.partition.0), needed).await? {
             return Err(self.refused(
                 "the leader's disk lacks the records to replace it. See \"A damaged bucket\" in docs/operations/object-storage.md",
             ));
         }
-        Ok(format!("The leader of {partition} has these records, and uploads them again within `delete_delay`."))
+        let effect = format!("The leader of {partition} has these records, and uploads them again.");
+        Ok((effect, Target::Replaced(folder, offsets.end.plus(-1))))
     }
 
     /// Whether the leader's disk has these offsets, except those below the log start.
@@ -162,6 +183,26 @@ impl Candidate<'_> {
     fn refused(&self, reason: &str) -> Failure {
         usage(format!("cannot discard {}: {reason}", self.key))
     }
+}
+
+/// Lets the leader upload a part or an index again. Returns whether the bucket has that offset after a while.
+async fn replace(cluster: &Cluster, folder: &Folder, offset: Offset) -> Result<bool, remote::Error> {
+    // An older broker refuses the query, and finds the gap in its next sweep.
+    ask_all(&cluster.router(), Query::Replace { topic_id: folder.topic_id, partition: folder.partition, offset }).await;
+    let check = async || {
+        for part in folder.parts(&folder.expect_manifest().await?, offset..offset.plus(1)).await? {
+            folder.download(&part).await?;
+        }
+        Ok(())
+    };
+    let deadline = Instant::now() + WAIT;
+    while intact(check().await)?.is_none() {
+        if Instant::now() >= deadline {
+            return Ok(false);
+        }
+        tokio::time::sleep(POLL_PAUSE).await;
+    }
+    Ok(true)
 }
 
 /// The manifests go last, because a repetition needs one for its check.

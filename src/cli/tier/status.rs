@@ -8,7 +8,7 @@ use klamm_services::tier::report::Report;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-const POLL_PAUSE: Duration = Duration::from_millis(100);
+pub(super) const POLL_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) async fn print(cluster: &Cluster, output: Output) -> Result<ExitCode, Failure> {
     let report = current(cluster).await?;

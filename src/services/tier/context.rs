@@ -103,6 +103,8 @@ pub(super) struct Status {
     pub(super) due_since: Option<TimestampMs>,
     pub(super) uploaded_at: Option<TimestampMs>,
     pub(super) problem: Option<String>,
+    /// An offset whose part or index the leader has yet to replace.
+    pub(super) discarded: Option<Offset>,
 }
 
 /// How the log of a leader relates to the bucket.

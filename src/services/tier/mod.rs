@@ -145,6 +145,13 @@ impl Tier {
                 self.cx.flushes.send_modify(|count| *count += 1);
                 Ok(Reply::Done)
             }
+            Query::Replace { topic_id, partition, offset } => {
+                if let Some(status) = self.cx.statuses.lock().get_mut(&(topic_id, partition)) {
+                    status.discarded = Some(offset);
+                }
+                self.cx.flushes.send_modify(|count| *count += 1);
+                Ok(Reply::Done)
+            }
             Query::Vouch { broker, incarnation } => Ok(self.ownership.vouch(broker, incarnation)),
             Query::Cut(step) => cut::leader::answer(&self.cx, step).map(Reply::Cut),
             Query::PreviewClaim => self.ownership.preview_claim().await.map(Reply::Warnings),

@@ -3,7 +3,7 @@
 use super::cut::{Progress, Step};
 use super::report::Report;
 use crate::client::{Error, Router};
-use crate::types::{BrokerId, TopicId};
+use crate::types::{BrokerId, Offset, PartitionIndex, TopicId};
 use crate::wire::extensions::TIER_TAG;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,12 @@ pub enum Query {
     PreviewClaim,
     Claim,
     Cut(Step),
+    /// The part or the index with this offset was discarded. Its leader writes it again now, and not only in the next sweep.
+    Replace {
+        topic_id: TopicId,
+        partition: PartitionIndex,
+        offset: Offset,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]

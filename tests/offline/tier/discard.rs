@@ -7,7 +7,6 @@ use super::{assert_log, claim, create, create_offloaded, wait_for_problem, wait_
 use crate::support::broker::Broker;
 use crate::support::requests::set;
 use crate::support::tiered::{SMALL_SEGMENTS, TIERED, flush, wait_until_offloaded, write};
-use crate::support::wait_until;
 
 #[track_caller]
 fn assert_refused(bucket: &Bucket, broker: &Broker, path: &Path, reason: &str) {
@@ -20,7 +19,8 @@ fn assert_refused(bucket: &Bucket, broker: &Broker, path: &Path, reason: &str) {
 #[test]
 fn the_cluster_replaces_discarded_objects() {
     let bucket = Bucket::new();
-    let mut broker = bucket.backup_node().start();
+    // A sweep would replace them too.
+    let mut broker = bucket.backup_node().env("KLAMM_TIER_DELETE_DELAY", "1d").start();
     let offloaded = create_offloaded(&broker, "offloaded", 3);
     let plain = create(&broker, "plain", &[SMALL_SEGMENTS]);
     let tiered = create(&broker, "tiered", &[TIERED[0], SMALL_SEGMENTS]);
@@ -43,7 +43,8 @@ fn the_cluster_replaces_discarded_objects() {
             claim(&broker);
         }
     }
-    wait_until("the bucket is intact", || bucket.verify(&["--deep"]).succeeded);
+    flush(&broker);
+    bucket.assert_intact();
     write_and_offload(&broker, &offloaded, 3..4);
     set(&mut broker.client(), &tiered, "local.retention.bytes", Some("0"));
     wait_until_offloaded(&mut broker.client(), &tiered, 0, 3);
@@ -51,6 +52,24 @@ fn the_cluster_replaces_discarded_objects() {
     let restored = bucket.start_restored();
     assert_log(&restored, &offloaded, 0..4);
     [&plain, &tiered].into_iter().for_each(|topic| assert_log(&restored, topic, 0..3));
+}
+
+#[test]
+fn a_discarded_index_is_replaced_before_the_command_ends() {
+    let bucket = Bucket::new();
+    let broker = bucket.backup_node().env("KLAMM_TIER_DELETE_DELAY", "1d").start();
+    let topic = create(&broker, "events", &[TIERED[0], SMALL_SEGMENTS]);
+    write(&mut broker.client(), &topic, 0, 0..165);
+    flush(&broker);
+    let index = bucket.objects(&topic).into_iter().find(|name| name.ends_with(".index.json")).unwrap();
+    let index = bucket.folder(&topic).join(index);
+    flip_bit(&index);
+
+    bucket.discard(&broker, &index, "--yes").expect_success("klamm tier discard");
+    bucket.assert_intact();
+    set(&mut broker.client(), &topic, "local.retention.bytes", Some("0"));
+    wait_until_offloaded(&mut broker.client(), &topic, 0, 165);
+    assert_log(&broker, &topic, 0..165);
 }
 
 #[test]

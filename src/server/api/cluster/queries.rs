@@ -62,7 +62,9 @@ async fn describe_bucket(bucket: &Tier, call: &Call<'_>, query: &[u8]) -> Result
     let operation = match query {
         tier::Query::Report if !call.allows(Operation::ClusterAction, Resource::Cluster) => Operation::Describe,
         tier::Query::Report | tier::Query::Vouch { .. } | tier::Query::Cut(_) => Operation::ClusterAction,
-        tier::Query::Flush | tier::Query::PreviewClaim | tier::Query::Claim => Operation::Alter,
+        tier::Query::Flush | tier::Query::PreviewClaim | tier::Query::Claim | tier::Query::Replace { .. } => {
+            Operation::Alter
+        }
     };
     call.authorize(operation, Resource::Cluster)?;
     Ok(serde_json::to_vec(&bucket.answer(query).await).expect("a reply is valid JSON"))

@@ -141,6 +141,9 @@ impl Session {
         let mut result = self.confirm_for_new_replica().await;
         result = result.and(self.upload_due(occasion).await);
         if self.claimed.is_some() {
+            result = result.and(self.replace_discarded().await);
+        }
+        if self.claimed.is_some() {
             result = result.and(self.offload_as_leader(occasion).await);
         }
         if self.claimed.is_some() && occasion == Occasion::Interval {

@@ -111,9 +111,7 @@ impl Session {
             found.damage.take().map_or(Ok(()), |damage| Err(Failure::Bucket(damage)))
         };
         match repair.await {
-            Err(Failure::Bucket(error)) if error.is_damage() && !self.log().has_offloaded() => {
-                return self.upload_again().await;
-            }
+            Err(failure) if self.is_cured_by_upload(&failure) => return self.upload_again().await,
             other => other?,
         }
         found.spare_newer(self.folder(), &self.manifest()).await?;
@@ -124,6 +122,28 @@ impl Session {
         }
         sweep.next = found.next;
         Ok(())
+    }
+
+    /// Writes an object again that `klamm tier discard` has deleted. After a failure, the next sweep does so.
+    pub(super) async fn replace_discarded(&mut self) -> Result<(), Failure> {
+        let discarded = self.update_status(|status| status.discarded.take());
+        let manifest = self.manifest();
+        let Some(offset) = discarded.filter(|offset| *offset < manifest.end) else { return Ok(()) };
+        let repair = async {
+            for part in self.folder().parts(&manifest, offset..offset.plus(1)).await? {
+                self.confirm_part(&part).await?;
+            }
+            Ok(())
+        };
+        match repair.await {
+            Err(failure) if self.is_cured_by_upload(&failure) => self.upload_again().await,
+            other => other,
+        }
+    }
+
+    /// Whether the failure is damage in the bucket, and the disk has the whole log.
+    fn is_cured_by_upload(&self, failure: &Failure) -> bool {
+        matches!(failure, Failure::Bucket(error) if error.is_damage()) && !self.log().has_offloaded()
     }
 
     /// Whether the backup has records that the cleaner has removed. They may have been erased on purpose.
