@@ -116,30 +116,32 @@ fn has_all_records(file: &File, batch: Range<u64>) -> io::Result<bool> {
 /// The end of the last nonzero byte. Unwritten space is skipped if the file system can tell: there may be 64 MiB in each log, which would
 /// also fill the page cache.
 pub(super) fn content_end(file: &File, start: u64, length: u64) -> io::Result<u64> {
-    let (mut position, mut end) = (start, start);
-    while position < length {
-        let Some(stored) = next_stored(file, position, length)? else { break };
-        end = last_of(file, &stored)?.unwrap_or(end);
-        position = stored.end;
+    let (mut block, mut end) = (Vec::new(), start);
+    for range in stored_ranges(file, start, length)? {
+        for position in range.clone().step_by(READ_BYTES as usize) {
+            block.resize(READ_BYTES.min(range.end - position) as usize, 0);
+            file.read_exact_at(&mut block, position)?;
+            if !is_zero(&block)
+                && let Some(last) = block.iter().rposition(|byte| *byte != 0)
+            {
+                end = position + last as u64 + 1;
+            }
+        }
     }
     Ok(end)
 }
 
-/// The end of the last nonzero byte in a range; `None` if all bytes are zero.
-fn last_of(file: &File, range: &Range<u64>) -> io::Result<Option<u64>> {
-    let (mut position, mut end) = (range.start, None);
-    let mut block = Vec::new();
-    while position < range.end {
-        block.resize(READ_BYTES.min(range.end - position) as usize, 0);
-        file.read_exact_at(&mut block, position)?;
-        if !is_zero(&block)
-            && let Some(last) = block.iter().rposition(|byte| *byte != 0)
-        {
-            end = Some(position + last as u64 + 1);
-        }
-        position += block.len() as u64;
+/// The ranges that may have data. They must be listed before any is read: cached pages count as data, so a search between the reads
+/// would follow the kernel's read-ahead through all preallocated space.
+fn stored_ranges(file: &File, mut position: u64, length: u64) -> io::Result<Vec<Range<u64>>> {
+    let mut ranges = Vec::new();
+    while position < length
+        && let Some(stored) = next_stored(file, position, length)?
+    {
+        position = stored.end;
+        ranges.push(stored);
     }
-    Ok(end)
+    Ok(ranges)
 }
 
 /// Checking each byte takes a millisecond per log. So does a comparison with zeros in the static program, whose `memcmp` is slow.
@@ -208,6 +210,20 @@ mod tests {
         assert_eq!(inspect(&file, 5, 10 << 20).unwrap(), Tail::Damaged { end: (9 << 20) + 1 });
         file.write_all_at(&[0; 5000], 8 << 20).unwrap();
         assert_eq!(inspect(&file, 5, 9 << 20).unwrap(), Tail::Zeros);
+    }
+
+    #[test]
+    fn preallocated_space_is_not_read_although_the_kernel_reads_ahead() {
+        const LENGTH: u64 = 256 << 20;
+        let file = tempfile::tempfile().unwrap();
+        crate::system::allocate(&file, 0, LENGTH).or_else(|_| file.set_len(LENGTH)).unwrap();
+        file.write_all_at(&[b'v'; 100_000], 0).unwrap();
+        let far = || stored_ranges(&file, LENGTH / 2, LENGTH).unwrap();
+        let before = far();
+        // The check of the last batches reads beyond their end.
+        CrcReader::new(&file, LENGTH).crc(0, READ_BYTES).unwrap();
+        assert_eq!(inspect(&file, 100_000, LENGTH).unwrap(), Tail::Zeros);
+        assert_eq!(far(), before);
     }
 
     #[test]
