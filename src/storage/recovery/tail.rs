@@ -220,8 +220,8 @@ mod tests {
         file.write_all_at(&[b'v'; 100_000], 0).unwrap();
         let far = || stored_ranges(&file, LENGTH / 2, LENGTH).unwrap();
         let before = far();
-        // The check of the last batches reads beyond their end.
-        CrcReader::new(&file, LENGTH).crc(0, READ_BYTES).unwrap();
+        // The search for the next header starts the read-ahead.
+        file.read_exact_at(&mut [0; 4096], 100_000).unwrap();
         assert_eq!(inspect(&file, 100_000, LENGTH).unwrap(), Tail::Zeros);
         assert_eq!(far(), before);
     }
