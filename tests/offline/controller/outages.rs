@@ -222,6 +222,8 @@ fn a_replica_whose_volume_has_lost_writes_starts_and_is_not_complete() {
     cluster.start_again(1);
     wait_until_in_sync(cluster.broker(1), &topic, 3);
     let leader = cluster.broker(cluster.leader(&topic) as usize);
+    // Broker 1 can learn of the ISR before the leader, whose high watermark stays at its checkpoint until then.
+    wait_until("the high watermark has advanced", || fetch(&mut leader.client(), 12, &topic, 0, 0).high_watermark >= 3);
     assert_eq!(values(&fetch(&mut leader.client(), 12, &topic, 0, 0)), ["first", "second", "third"]);
 }
 
