@@ -3,7 +3,7 @@
 //! Invariants:
 //! * There is no I/O. An operation returns records, and [`apply`](Shard::apply) changes the state when they are in the log.
 //! * A write with an older leader epoch or state epoch is refused.
-//! * A start offset moves backwards only with a new initialization.
+//! * A start offset moves backwards only with a new initialization, also in the records.
 //!
 //! Source: `ShareCoordinatorShard`.
 
@@ -106,13 +106,17 @@ impl ShareStates {
     }
 
     /// Stores a change: as an update, or in a snapshot after `updates_max` of them.
-    pub(super) fn write(&self, key: &ShareKey, change: ShareState, updates_max: usize, now: Now) -> Decided<()> {
+    pub(super) fn write(&self, key: &ShareKey, mut change: ShareState, updates_max: usize, now: Now) -> Decided<()> {
         let stored = self.states.get(key).ok_or(StateError::Uninitialized)?;
         if change.leader_epoch < stored.summary.leader_epoch {
             return Err(StateError::FencedLeaderEpoch);
         }
         if change.state_epoch < stored.summary.state_epoch {
             return Err(StateError::FencedStateEpoch);
+        }
+        // Apache Kafka's writes can overtake each other, and its coordinator takes the start offset of the last record in the log.
+        if change.start < stored.summary.start {
+            (change.start, change.finished) = (stored.summary.start, stored.summary.finished);
         }
         // A large state takes more updates, so that snapshots cost no more than they do.
         let ranges = stored.ranges.len();

@@ -112,6 +112,16 @@ fn old_leaders_and_old_states_are_fenced() {
 }
 
 #[test]
+fn a_late_write_does_not_put_its_start_offset_into_the_log() {
+    let mut world = World::initialized();
+    world.write(ShareState { finished: 2, ..change(0, 9, Vec::new()) }).unwrap();
+    let ranges = vec![state_range(10, 10, 2, 1).unwrap()];
+    world.write(change(0, 5, ranges.clone())).unwrap();
+    let StateContent::Update { change, .. } = &world.log[2].content else { panic!("{:?}", world.log) };
+    assert_eq!((change.start, change.finished, &change.ranges), (Some(Offset(9)), 2, &ranges));
+}
+
+#[test]
 fn backoffs_and_the_log_epoch_survive_snapshots_and_requests_but_not_a_reset() {
     let mut world = World::initialized();
     let mut ranges = vec![state_range(0, 1, 0, 1).unwrap(), state_range(2, 2, 2, 1).unwrap()];
