@@ -2,10 +2,10 @@
 
 use crate::support::broker::Broker;
 use crate::support::cluster::CONTROLLER;
-use crate::support::nodes::{id_of, partitions, quick_cluster, wait_until_in_sync};
+use crate::support::nodes::{id_of, partitions, quick_cluster, reassign, wait_until_in_sync};
 use crate::support::queues::queue::{Queue, create_group, settings};
 use crate::support::queues::share_nodes::{GROUP, move_leader, start_broker, state_topic, topics};
-use crate::support::queues::share_session::settings_request;
+use crate::support::queues::share_session::{ShareSession, VERSION, settings_request};
 use crate::support::random::seed;
 use crate::support::raw::Client;
 use crate::support::wait_until;
@@ -49,6 +49,24 @@ fn a_planned_move_raises_no_alarm_for_dead_letters() {
     for log in nodes.iter().map(Broker::log) {
         assert!(!log.contains("could not write dead letters"), "{log}");
     }
+}
+
+#[test]
+fn a_leader_says_that_it_cannot_read_the_state_of_a_queue() {
+    let cluster = quick_cluster();
+    let _controller = cluster.node(CONTROLLER).start();
+    let [leader, mut coordinator] = [1, 2].map(|id| start_broker(&cluster, id, 2));
+    let [topic, _] = &topics(&leader, 2);
+    create_group(&[&leader, &coordinator].map(|node| node.address().to_owned()), GROUP, topic, &[]);
+    move_leader(&leader, topic, [1, 2]);
+    reassign(&mut leader.client(), &state_topic(), &[2]);
+    wait_until_in_sync(&leader, &state_topic(), 1);
+    coordinator.kill();
+    let (mut client, mut session) = (leader.client(), ShareSession::new(GROUP, topic.id, [0]));
+    wait_until("the log names the cause", || {
+        client.call(&session.fetch(1, 50), VERSION);
+        leader.log().contains("could not read the state of a queue")
+    });
 }
 
 #[test]

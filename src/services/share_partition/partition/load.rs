@@ -16,12 +16,19 @@ use tokio::time::sleep;
 impl SharePartition {
     /// Reads the state and creates the window. Waits for as long as the share coordinator is unavailable.
     pub(super) async fn load(&self) -> Result<(), StateError> {
+        let mut has_failed = false;
         let (start, stored) = loop {
             match self.read_state().await {
                 Ok(Some(read)) => break read,
-                Ok(None) | Err(StateError::Unavailable(_)) => sleep(RETRY_PAUSE).await,
+                Err(StateError::Unavailable(error)) if !std::mem::replace(&mut has_failed, true) => {
+                    let group = &self.key.group;
+                    let TopicPartition { topic, partition } = self.partition.topic_partition();
+                    warn!(%group, %topic, %partition, %error, "could not read the state of a queue, which delivers nothing meanwhile; check the replicas of __share_group_state");
+                }
+                Ok(None) | Err(StateError::Unavailable(_)) => {}
                 Err(error) => return Err(error),
             }
+            sleep(RETRY_PAUSE).await;
         };
         let mut state = self.state.lock();
         let mut window = Window::new(start, stored.ranges, state.settings.clone(), self.cx.waiting_memory.clone());
