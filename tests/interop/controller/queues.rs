@@ -7,7 +7,7 @@ use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
 use crate::support::cluster::CONTROLLER;
 use crate::support::files::memory_directory;
 use crate::support::nodes::{quick_cluster, wait_until_in_sync};
-use crate::support::queues::queue::{Copies, Queue, SELECTING, create_group, settings};
+use crate::support::queues::queue::{Queue, SELECTING, create_group, settings};
 use crate::support::queues::share_nodes::{GROUP, internal_topics, move_leader, start_broker, state_topic, topics};
 use crate::support::queues::share_session::settings_request;
 use crate::support::random::seed;
@@ -42,7 +42,7 @@ fn apache_kafka_and_klamm_take_over_a_share_partition_from_each_other() {
     Queue { brokers, group: GROUP, topic, dead_letters, is_selecting: false }.run_with(
         seed(),
         MEMBERS,
-        Copies::Optional,
+        Some(&brokers[1]),
         |progress| {
             progress();
             all.into_iter().for_each(|one| wait_until_in_sync(&ours, one, 2));
@@ -55,6 +55,8 @@ fn apache_kafka_and_klamm_take_over_a_share_partition_from_each_other() {
             for (led, coordinated) in [([1, 2], [2, 1]), ([2, 1], [1, 2])].into_iter().cycle().take(MOVES) {
                 move_leader(&ours, topic, led);
                 move_leader(&ours, all[1], coordinated);
+                // Apache Kafka's coordinator misses a move of the high watermark while it loads. It then answers nothing until a new write.
+                create_group(brokers, "another", topic, &[]);
                 progress();
             }
             drop(kafka.stop());

@@ -61,14 +61,15 @@ pub fn create_group(brokers: &[String], group: &str, topic: &Topic, settings: &[
     });
 }
 
-/// Connects to the leader of partition 0.
-fn leader(brokers: &[String], topic: &Topic) -> Option<Client> {
+/// Connects to the leader of partition 0, and returns its address too.
+fn leader(brokers: &[String], topic: &Topic) -> Option<(Client, String)> {
     brokers.iter().find_map(|broker| {
         let metadata =
             Client::connect_unless_killed(broker)?.call_unless_killed(&metadata_request(&[&topic.name]), 12)?;
         let id = metadata.topics[0].partitions.iter().find(|partition| partition.partition_index == 0)?.leader_id;
         let found = metadata.brokers.iter().find(|broker| broker.node_id == id)?;
-        Client::connect_unless_killed(&format!("{}:{}", &*found.host, found.port))
+        let address = format!("{}:{}", &*found.host, found.port);
+        Some((Client::connect_unless_killed(&address)?, address))
     })
 }
 
@@ -83,14 +84,6 @@ pub struct Queue<'a> {
     pub is_selecting: bool,
 }
 
-/// Whether each dead letter must have the value of its record.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Copies {
-    Always,
-    /// Apache Kafka writes dead letters without content while it loses a partition.
-    Optional,
-}
-
 /// What clients have seen, by offset.
 #[derive(Default)]
 pub struct Ledger {
@@ -101,6 +94,8 @@ pub struct Ledger {
     decided: BTreeSet<i64>,
     /// When the broker confirmed that, and whether the record was rejected.
     confirmed: BTreeMap<i64, (Instant, bool)>,
+    /// Apache Kafka has confirmed the record.
+    confirmed_by_kafka: BTreeSet<i64>,
     /// The offsets of each key that were delivered.
     by_key: BTreeMap<String, BTreeSet<i64>>,
     violations: Vec<String>,
@@ -110,11 +105,11 @@ impl Queue<'_> {
     /// Runs the clients during `faults`, which gets a function that waits until more records are finished. Then lets them finish all records,
     /// and checks the history.
     pub fn run(&self, seed: u64, faults: impl FnOnce(&dyn Fn())) {
-        self.run_with(seed, MEMBERS, Copies::Always, faults);
+        self.run_with(seed, MEMBERS, None, faults);
     }
 
-    /// Like [`Queue::run`], with a number of members and a rule for the content of dead letters.
-    pub fn run_with(&self, seed: u64, members: u64, copies: Copies, faults: impl FnOnce(&dyn Fn())) {
+    /// Like [`Queue::run`], with a number of members and the address of a broker that is Apache Kafka.
+    pub fn run_with(&self, seed: u64, members: u64, kafka: Option<&str>, faults: impl FnOnce(&dyn Fn())) {
         let (ledger, stops) = (Mutex::new(Ledger::default()), [AtomicBool::new(false), AtomicBool::new(false)]);
         let read = || ledger.lock().expect("no client panics");
         std::thread::scope(|scope| {
@@ -124,7 +119,7 @@ impl Queue<'_> {
                 .spawn(move || repeat(stop_producer, seed, 0, |random| self.produce(ledger, stop_producer, random)));
             for member in 1..=members {
                 scope.spawn(move || {
-                    repeat(stop_members, seed, member, |random| self.consume(ledger, stop_members, random))
+                    repeat(stop_members, seed, member, |random| self.consume(ledger, stop_members, kafka, random))
                 });
             }
             let progress = || {
@@ -139,7 +134,8 @@ impl Queue<'_> {
                 let ledger = read();
                 ledger.produced.is_subset(&ledger.decided)
             });
-            self.expect_dead_letters(read().rejected(), copies);
+            // Apache Kafka writes dead letters without content while it loses a partition.
+            self.expect_dead_letters(read().rejected(), kafka.is_some());
         });
         let ledger = read();
         assert_eq!(ledger.violations, [""; 0], "seed {seed}");
@@ -148,7 +144,7 @@ impl Queue<'_> {
 
     /// Produces until there is an error.
     fn produce(&self, ledger: &Mutex<Ledger>, stop: &AtomicBool, random: &mut Random) -> Option<()> {
-        let mut client = leader(self.brokers, self.topic)?;
+        let (mut client, _) = leader(self.brokers, self.topic)?;
         while !stop.load(Ordering::Relaxed) && ledger.lock().ok()?.backlog() < BACKLOG_MAX {
             let records: Vec<_> =
                 (0..=random.below(8)).map(|_| (random.below(KEYS), now_ms() + random.below(30))).collect();
@@ -161,9 +157,15 @@ impl Queue<'_> {
     }
 
     /// Consumes in one session, until there is an error.
-    fn consume(&self, ledger: &Mutex<Ledger>, stop: &AtomicBool, random: &mut Random) -> Option<()> {
-        let (mut client, mut session) =
-            (leader(self.brokers, self.topic)?, ShareSession::new(self.group, self.topic.id, [0]));
+    fn consume(
+        &self,
+        ledger: &Mutex<Ledger>,
+        stop: &AtomicBool,
+        kafka: Option<&str>,
+        random: &mut Random,
+    ) -> Option<()> {
+        let (mut client, address) = leader(self.brokers, self.topic)?;
+        let (mut session, is_kafka) = (ShareSession::new(self.group, self.topic.id, [0]), kafka == Some(&address));
         let mut finishing: Vec<(i64, bool)> = Vec::new();
         while !stop.load(Ordering::Relaxed) {
             let request = session.fetch(1 + random.below(10), 50).with_share_acquire_mode(i8::from(random.one_in(2)));
@@ -174,13 +176,21 @@ impl Queue<'_> {
                 response.responses.iter().flat_map(|topic| &topic.partitions).flat_map(|one| batch::read(&one.records));
             let values: BTreeMap<i64, String> = batches.flat_map(|batch| batch.values).collect();
             let mut ledger = ledger.lock().ok()?;
+            ledger.confirmed_by_kafka.extend(finishing.iter().filter(|_| is_kafka).map(|(offset, _)| offset));
             ledger
                 .confirmed
                 .extend(finishing.drain(..).map(|(offset, is_rejected)| (offset, (Instant::now(), is_rejected))));
             let each = ranges
                 .iter()
                 .flat_map(|range| (range.first..=range.last).map(|at| Acquired { first: at, last: at, ..*range }));
-            each.clone().for_each(|one| ledger.deliver(one.first, &values[&one.first], asked_at, self.is_selecting));
+            for Acquired { first: offset, .. } in each.clone() {
+                // If a retry from its last leadership is fenced, Apache Kafka reads the state again, without a new epoch. It then misses the
+                // acknowledgements that it is still writing. If Klamm delivers such a record, that is a violation.
+                if is_kafka && ledger.confirmed_by_kafka.remove(&offset) {
+                    ledger.confirmed.remove(&offset);
+                }
+                ledger.deliver(offset, &values[&offset], asked_at, self.is_selecting);
+            }
             for one in each {
                 let kind = match random.below(20) {
                     0..3 if one.deliveries < 3 => RELEASE,
@@ -195,17 +205,17 @@ impl Queue<'_> {
         None
     }
 
-    fn expect_dead_letters(&self, mut missing: BTreeMap<i64, String>, copies: Copies) {
+    fn expect_dead_letters(&self, mut missing: BTreeMap<i64, String>, may_be_empty: bool) {
         let mut next = 0;
         assert!(!missing.is_empty());
         wait_until_within(PATIENCE, "every rejected record has a dead letter", || {
             let request = fetch_request(12, self.dead_letters, &[(0, next)]);
-            let response =
-                leader(self.brokers, self.dead_letters).and_then(|mut client| client.call_unless_killed(&request, 12));
+            let response = leader(self.brokers, self.dead_letters)
+                .and_then(|(mut client, _)| client.call_unless_killed(&request, 12));
             let records = response.and_then(|mut response| response.responses.pop()?.partitions.pop()?.records);
             for batch in batch::read(&records.unwrap_or_default()) {
                 for ((_, value), origin) in batch.values.iter().zip(origins(&batch.plain_records)) {
-                    if missing.get(&origin) == Some(value) || copies == Copies::Optional {
+                    if missing.get(&origin) == Some(value) || may_be_empty {
                         missing.remove(&origin);
                     }
                 }
