@@ -11,7 +11,7 @@ use crate::quorum::engine::{LogId, Vote};
 use crate::quorum::error::VoterError;
 use crate::quorum::node::Node;
 use crate::quorum::settings::{DISMISSED, OTHER_FOUNDING};
-use crate::quorum::store::state_machine::snapshot_of;
+use crate::quorum::store::state_machine::{parse_id, snapshot_of};
 use crate::runtime::logging::error;
 use bytes::Bytes;
 use openraft::entry::RaftPayload;
@@ -163,6 +163,7 @@ impl Node {
             }
             std::mem::take(&mut *received)
         };
+        let end = parse_id(&id).map(|end| end.offset);
         let snapshot = snapshot_of(id, whole).ok_or("the metadata snapshot is damaged")?;
         let members = &snapshot.meta.last_membership;
         check_members(members.membership()).map_err(|error| error.to_string())?;
@@ -171,6 +172,12 @@ impl Node {
         }
         let _appending = self.role.appending.lock().await;
         self.check_leader(vote, snapshot.meta.last_log_id.into_iter().chain(*members.log_id()).collect(), None).await?;
+        // Later entries have later offsets. Otherwise the stored snapshot would stay, and pass for this one.
+        let is_behind = end <= self.peers.log.snapshot_end();
+        let committed = self.raft.with_raft_state(|state| state.committed).await.map_err(|error| error.to_string())?;
+        if is_behind && snapshot.meta.last_log_id > committed {
+            return Err(Contradiction::Log.to_string());
+        }
         let installed = self.raft.install_full_snapshot(vote, snapshot).await;
         installed.map(|installed| installed.vote.into()).map_err(|error| error.to_string())
     }

@@ -144,6 +144,11 @@ impl LogHandle {
         DurableState { vote, last, end: log.stored.end().offset, is_full: log.is_full, recovered_at }
     }
 
+    /// The offset at which the stored snapshot ends.
+    pub(in crate::quorum) fn snapshot_end(&self) -> Option<Offset> {
+        Some(self.log.upgrade()?.lock().snapshots.end()?.offset)
+    }
+
     pub(in crate::quorum) fn origin(&self) -> LogOrigin {
         let origin = self.log.upgrade().and_then(|log| Some(log.lock().state.klamm.as_ref()?.origin.clone()));
         origin.unwrap_or_default()

@@ -192,7 +192,7 @@ pub(in crate::quorum) fn snapshot_of(snapshot_id: String, snapshot: Vec<u8>) -> 
 }
 
 /// The position at which a snapshot with this id ends.
-fn parse_id(id: &str) -> Option<OffsetAndEpoch> {
+pub(in crate::quorum) fn parse_id(id: &str) -> Option<OffsetAndEpoch> {
     let (offset, epoch) = id.split_once('-')?;
     Some(OffsetAndEpoch {
         offset: crate::types::Offset(offset.parse().ok()?),

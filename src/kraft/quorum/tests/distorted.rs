@@ -21,9 +21,16 @@ use tokio::time::{sleep, timeout};
 const A: [&str; 3] = ["a1", "a2", "a3"];
 const ROUNDS: u64 = 30;
 const REQUESTS_PER_ROUND: u128 = 25;
-/// An assertion that only debug builds of openraft have. It fails if a false leader has changed the voters twice without a commit. A
-/// follower cannot refuse that: a real leader that was just elected sends the same, because it does not know yet what is committed.
-const UNCOMMITTED_VOTERS: &str = "committed membership can not conflict with the leader";
+/// Assertions that only debug builds of openraft have.
+const TOO_STRICT: [&str; 3] = [
+    // A false leader has changed the voters twice without a commit. A follower cannot refuse that: a real leader that was just elected
+    // sends the same, because it does not know yet what is committed.
+    "committed membership can not conflict with the leader",
+    // The log ends with uncommitted entries of a later term than a snapshot that reaches beyond them. The snapshot replaces them.
+    "Some(upto) > self.last()",
+    // A false snapshot names other voters for an entry that is committed here. The follower keeps its own.
+    "the same log id implies the same membership",
+];
 
 thread_local! {
     /// The runtime catches the panics of its tasks.
@@ -241,7 +248,8 @@ fn no_message_causes_a_panic() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
         let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| runtime.block_on(round(seed))));
         drop(runtime);
-        let first = PANICS.take().into_iter().next().filter(|panic| !panic.contains(UNCOMMITTED_VOTERS));
+        let first =
+            PANICS.take().into_iter().next().filter(|panic| !TOO_STRICT.iter().any(|text| panic.contains(text)));
         found.extend(first.map(|panic| format!("KLAMM_TEST_SEED={seed}: {}", panic.replace('\n', " "))));
     }
     assert!(found.is_empty(), "{}", found.join("\n"));

@@ -2,9 +2,10 @@
 
 use super::network::{Network, TIMEOUT};
 use super::*;
-use crate::quorum::engine::{Entry, Membership, Vote};
+use crate::metadata::SnapshotWriter;
+use crate::quorum::engine::{Entry, Membership, SnapshotMeta, StoredMembership, Vote};
 use crate::quorum::peers::messages::{Appended, Ballot, Header, Request, Voted, decode, encode, encode_entries};
-use crate::quorum::store::batches::log_id;
+use crate::quorum::store::batches::{epoch_of, log_id, snapshot_header};
 use crate::quorum::store::leaders::TermLeaders;
 use openraft::EntryPayload;
 use std::collections::BTreeMap;
@@ -52,6 +53,30 @@ async fn contradictory_requests_are_refused_and_change_nothing() {
         assert_eq!((quorum.image(), node.vote().leader_id.term), (before, term));
     }
     network.expect_agreement(&A).await;
+    network.finish().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_with_later_entries_needs_later_offsets() {
+    let network = Network::with_cluster(&A).await;
+    let quorum = A.map(|name| network.node(name)).into_iter().find(|quorum| !quorum.is_active()).unwrap();
+    let (node, image, time) = (&quorum.0.node, quorum.image(), TimestampMs(0));
+    let (last, members) = (node.peers.log.state().last.unwrap(), node.members());
+    let is_accepted = async |entries: u64, offsets: i64| {
+        let last = log_id(last.index + entries, last.leader_id.term);
+        let last_membership = StoredMembership::new(*members.log_id(), members.membership().clone());
+        let meta = SnapshotMeta { last_log_id: Some(last), last_membership, snapshot_id: String::new() };
+        let body = SnapshotWriter::write(&image, epoch_of(&last), time, &snapshot_header(&meta, time, None));
+        let id = format!("{}-{}", image.position.offset.0 + offsets, epoch_of(&last));
+        let request = Request::Snapshot { vote: node.vote().into(), id, position: 0, size: body.len() };
+        let header =
+            Header { directory: Some(TopicId(node.voter.directory_id)), sender: None, ..node.peers.header(request) };
+        decode::<Result<Ballot, String>>(&quorum.receive(encode(&header, &body)).await).unwrap().0.is_ok()
+    };
+    assert!(is_accepted(1, 1).await);
+    assert!(is_accepted(1, 1).await, "a leader may send a snapshot again");
+    assert!(!is_accepted(2, 1).await);
+    assert!(is_accepted(2, 2).await);
     network.finish().await;
 }
 
