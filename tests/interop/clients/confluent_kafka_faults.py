@@ -165,11 +165,18 @@ class Everything(Work):
             except KafkaException as failure:
                 self.refusals[failure.args[0].str()[:60]] += 1
 
-    def losses(self) -> List[str]:
-        """The acknowledged topics, ACLs and offsets that are missing."""
+    def missing_metadata(self) -> List[str]:
+        """The acknowledged topics and ACLs that a broker does not list now."""
         lost = ["lost topic: " + name for name in self.topics - set(self.admin.list_topics(timeout=SECONDS).topics)]
         every = AclBindingFilter(ResourceType.ANY, None, ResourcePatternType.ANY, None, None, AclOperation.ANY, AclPermissionType.ANY)
-        lost += ["lost ACL: " + name for name in self.acls - {acl.name for acl in self.admin.describe_acls(every, request_timeout=SECONDS).result()}]
+        return lost + ["lost ACL: " + name for name in self.acls - {acl.name for acl in self.admin.describe_acls(every, request_timeout=SECONDS).result()}]
+
+    def losses(self) -> List[str]:
+        """The acknowledged topics, ACLs and offsets that are missing."""
+        # Any broker may answer, from its own copy of the metadata. A majority acknowledges a change, so that copy can still lack the last ones.
+        deadline = time.monotonic() + SECONDS
+        while (lost := self.missing_metadata()) and time.monotonic() < deadline:
+            time.sleep(0.1)
         for group, committed in self.commits.items():
             client = Consumer({**self.reading, "group.id": group})
             stored = client.committed([TopicPartition(self.topic, partition) for partition in range(self.partitions)], timeout=SECONDS)
