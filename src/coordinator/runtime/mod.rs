@@ -33,7 +33,7 @@ use crate::record::EndMarker;
 use crate::system::release_free_memory;
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use arc_swap::{ArcSwap, Guard};
-use klamm_base::runtime::logging::{error, info};
+use klamm_base::runtime::logging::{debug, error, info};
 use klamm_base::runtime::{Clock, DiskMutex, Task, on_blocking_pool, spawn};
 use parking_lot::{Mutex, MutexGuard};
 use result::CoordinatorResult;
@@ -61,6 +61,8 @@ pub(super) struct Slot<S> {
     is_loading: AtomicBool,
     /// Whether damage has made the load fail.
     was_damaged: AtomicBool,
+    /// When a failed append was last logged.
+    warned_at: Mutex<Option<Instant>>,
 }
 
 #[derive(Debug)]
@@ -78,6 +80,7 @@ type Loading<S> = (Arc<Slot<S>>, JoinHandle<()>);
 pub(super) struct ShardLog<'a> {
     partition: &'a Arc<Partition>,
     epoch: LeaderEpoch,
+    warned_at: &'a Mutex<Option<Instant>>,
     now: Now,
 }
 
@@ -95,7 +98,7 @@ impl ShardLog<'_> {
         if records.is_empty() {
             return Ok(());
         }
-        shard_log::append(self.partition, self.epoch, &records, writer, self.now.time)?;
+        shard_log::append(self, &records, writer)?;
         let producer = writer.producer();
         records.into_iter().for_each(|record| shard.apply(record, producer, self.now));
         Ok(())
@@ -110,7 +113,7 @@ impl ShardLog<'_> {
         shard: &mut S,
         marker: &EndMarker,
     ) -> Result<Result<(), ProducerError>, Unavailable> {
-        let appended = shard_log::append_marker(self.partition, self.epoch, marker, self.now.time)?;
+        let appended = shard_log::append_marker(self, marker)?;
         if appended.is_ok() {
             shard.end_transaction(marker, self.now);
         }
@@ -267,7 +270,11 @@ impl<S: Shard> Runtime<S> {
         let replayed = match shard_log::load(&slot.partition, Bound::LogEnd, earlier, self.now()) {
             Ok(replayed) => replayed,
             Err(error) => {
-                error!(%topic, %partition, %error, "could not load coordinator state; its groups or transactions are unavailable");
+                if slot.partition.role().elected_epoch() == Some(slot.epoch) {
+                    error!(%topic, %partition, %error, "could not load coordinator state; its groups or transactions are unavailable");
+                } else {
+                    debug!(%topic, %partition, %error, "the leadership has ended while coordinator state was loaded");
+                }
                 *slot.content.lock() = Content::Failed;
                 slot.was_damaged.store(!slot.partition.damage().is_empty(), Ordering::Relaxed);
                 return;
@@ -392,7 +399,8 @@ impl<S: Shard> Runtime<S> {
         let mut content = slot.lock()?;
         let shard = content.ready()?;
         let now = self.now();
-        let value = operation(shard, &ShardLog { partition: &slot.partition, epoch: slot.epoch, now }, now);
+        let log = ShardLog { partition: &slot.partition, epoch: slot.epoch, warned_at: &slot.warned_at, now };
+        let value = operation(shard, &log, now);
         let timer = id.and_then(|id| Some((shard.next_deadline(id)?, id.clone())));
         let positions = slot.partition.positions();
         let end = positions.log_end.offset;
@@ -502,6 +510,7 @@ impl<S: Default> Slot<S> {
             content: DiskMutex::new(content),
             is_loading: AtomicBool::new(!is_empty),
             was_damaged: AtomicBool::new(false),
+            warned_at: Mutex::default(),
         }
     }
 

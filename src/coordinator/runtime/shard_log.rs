@@ -5,20 +5,23 @@
 //! * A shard appends only in the leader epoch in which it was loaded. The shard of the next epoch would lack a later record.
 //! * Replay skips a record that cannot be read, with a warning. A batch that cannot be read or has a wrong checksum makes it fail.
 
+use super::ShardLog;
 use super::shard::{LogRecord, Now, Shard, Unavailable};
 use crate::partition::{
     Acks, AppendError, Bound, FetchedRecords, LeaderBatch, MarkerError, Outcome, Partition, ProducerError, Read,
     ReadError, ReadOutcome, Replica, TransactionRole,
 };
 use crate::record::{BatchBuilder, BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, Malformed};
-use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicPartition};
-use klamm_base::runtime::logging::warn;
+use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TopicPartition};
+use klamm_base::runtime::logging::{debug, warn};
 use std::io;
-use std::sync::Arc;
+use std::time::Duration;
 
 /// A batch ends when its records exceed this size.
 const BATCH_BYTES: usize = 512 << 10;
 const READ_BYTES: usize = 256 << 10;
+/// The time between two warnings about the appends of one shard, which clients and timers repeat at once.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The writer of a record batch.
 #[derive(Clone, Copy, Debug)]
@@ -41,13 +44,7 @@ impl Writer {
 }
 
 /// Appends records, all or none of them.
-pub fn append<R: LogRecord>(
-    partition: &Arc<Partition>,
-    epoch: LeaderEpoch,
-    records: &[R],
-    writer: Writer,
-    now: TimestampMs,
-) -> Result<(), Unavailable> {
+pub(super) fn append<R: LogRecord>(log: &ShardLog<'_>, records: &[R], writer: Writer) -> Result<(), Unavailable> {
     let (begin, role) = match writer {
         Writer::Coordinator | Writer::CoordinatorWithoutSync => {
             (BatchBuilder::new(Offset::ZERO), TransactionRole::Records)
@@ -62,25 +59,20 @@ pub fn append<R: LogRecord>(
         if batch.records_bytes() > BATCH_BYTES {
             built.push(std::mem::replace(&mut batch, begin.clone()).build());
         }
-        batch.append(now, Some(&record.key()), record.value().as_deref(), &[]);
+        batch.append(log.now.time, Some(&record.key()), record.value().as_deref(), &[]);
     }
     built.push(batch.build());
     let batches = built.iter().map(|bytes| batch_of(bytes, role)).collect();
     let acks = if matches!(writer, Writer::CoordinatorWithoutSync) { Acks::Leader } else { Acks::All };
-    append_batches(partition, epoch, batches, acks, now)
+    append_batches(log, batches, acks)
 }
 
 /// Appends the end marker of a transaction. The inner error is final: the partition knows a newer producer or coordinator.
-pub fn append_marker(
-    partition: &Arc<Partition>,
-    epoch: LeaderEpoch,
-    marker: &EndMarker,
-    now: TimestampMs,
-) -> Result<Result<(), ProducerError>, Unavailable> {
-    match partition.append_marker(Some(epoch), marker, now) {
+pub(super) fn append_marker(log: &ShardLog<'_>, marker: &EndMarker) -> Result<Result<(), ProducerError>, Unavailable> {
+    match log.partition.append_marker(Some(log.epoch), marker, log.now.time) {
         Ok(_) => Ok(Ok(())),
         Err(MarkerError::Refused(refusal)) => Ok(Err(refusal)),
-        Err(MarkerError::Append(error)) => Err(report_failure(partition, &error)),
+        Err(MarkerError::Append(error)) => Err(report_failure(log, &error)),
     }
 }
 
@@ -89,30 +81,30 @@ fn batch_of(bytes: &[u8], role: TransactionRole) -> LeaderBatch<'_> {
     LeaderBatch { role, ..LeaderBatch::new(bytes, info) }
 }
 
-fn append_batches(
-    partition: &Arc<Partition>,
-    epoch: LeaderEpoch,
-    mut batches: Vec<LeaderBatch<'_>>,
-    acks: Acks,
-    now: TimestampMs,
-) -> Result<(), Unavailable> {
-    let appended = partition.append_in_epoch(Some(epoch), &mut batches, acks, now);
+fn append_batches(log: &ShardLog<'_>, mut batches: Vec<LeaderBatch<'_>>, acks: Acks) -> Result<(), Unavailable> {
+    let appended = log.partition.append_in_epoch(Some(log.epoch), &mut batches, acks, log.now.time);
     let refused = batches.iter().find_map(|batch| match batch.outcome {
         Outcome::Refused(refusal) => Some(refusal),
         Outcome::Pending | Outcome::Appended { .. } | Outcome::Duplicate { .. } => None,
     });
     if let Some(refusal) = refused {
-        let TopicPartition { topic, partition } = partition.topic_partition();
+        let TopicPartition { topic, partition } = log.partition.topic_partition();
         warn!(%topic, %partition, error = %refusal, "refused a producer's records for the coordinator");
         return Err(Unavailable::NotAvailable);
     }
-    appended.map_err(|error| report_failure(partition, &error))
+    appended.map_err(|error| report_failure(log, &error))
 }
 
 /// Logs why an append failed, and returns what clients are told.
-fn report_failure(partition: &Partition, error: &AppendError) -> Unavailable {
-    let TopicPartition { topic, partition } = partition.topic_partition();
-    warn!(%topic, %partition, %error, "could not append coordinator records");
+fn report_failure(log: &ShardLog<'_>, error: &AppendError) -> Unavailable {
+    let TopicPartition { topic, partition } = log.partition.topic_partition();
+    let mut warned_at = log.warned_at.lock();
+    if matches!(error, AppendError::NotLeader) || warned_at.is_some_and(|at| log.now.instant < at + WARNING_INTERVAL) {
+        debug!(%topic, %partition, %error, "could not append coordinator records");
+    } else {
+        *warned_at = Some(log.now.instant);
+        warn!(%topic, %partition, %error, "could not append coordinator records; see `klamm cluster health`");
+    }
     match error {
         AppendError::NotEnoughReplicas { .. } | AppendError::Mirrored { .. } | AppendError::Promoting => {
             Unavailable::NotAvailable

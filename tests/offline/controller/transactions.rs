@@ -75,6 +75,11 @@ fn a_transaction_that_times_out_without_enough_replicas_is_aborted_when_they_ret
     // On a slow machine, the timeout can come before the ISR shrinks.
     let attempts = ["could not append coordinator records", ABORTED];
     wait_until("the timeout has passed", || attempts.iter().any(|line| coordinator.log().contains(line)));
+    let warnings = || coordinator.log().matches(attempts[0]).count();
+    let begin_another = || coordinator.client().call(&init(&TransactionalId(text("another")), 3000), 4).error_code;
+    wait_until("an append is refused", || begin_another() != 0 && warnings() > 0);
+    assert!((0..20).all(|_| begin_another() != 0));
+    assert_eq!(warnings(), 1, "repeated refusals are logged once:\n{}", coordinator.log());
     follower.restart();
     wait_until("the transaction is aborted", || coordinator.log().contains(ABORTED));
 }
