@@ -37,7 +37,10 @@ pub(crate) fn report(lag: &GroupLag, remarks: &[Remark], is_wanted: impl Fn(Weig
         eprintln!("klamm: {}", printable(remark.text(&format!("group {}", lag.id))));
     }
     if let count @ 1.. = lag.partitions.iter().filter(|lag| lag.is_offline()).count() {
-        eprintln!("klamm: the lag of group {group} lacks {} without a leader", counted(count, "partition"));
+        eprintln!(
+            "klamm: the lag of group {group} lacks {} without a leader or coordinator; see `klamm cluster health`",
+            counted(count, "partition")
+        );
     }
 }
 

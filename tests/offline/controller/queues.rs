@@ -65,8 +65,10 @@ fn a_leader_says_that_it_cannot_read_the_state_of_a_queue() {
     let (mut client, mut session) = (leader.client(), ShareSession::new(GROUP, topic.id, [0]));
     wait_until("the log names the cause", || {
         client.call(&session.fetch(1, 50), VERSION);
-        leader.log().contains("could not read the state of a queue")
+        leader.log().contains("a queue delivers nothing")
     });
+    coordinator.restart();
+    wait_until("the log names the end", || leader.log().contains("a queue delivers again"));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use super::{RETRY_PAUSE, SharePartition};
 use crate::config::FirstOffset;
 use crate::coordinator::share::{ShareState, StateError};
 use crate::partition::Bound;
-use crate::runtime::logging::warn;
+use crate::runtime::logging::{info, warn};
 use crate::share_partition::window::{Window, length};
 use crate::types::{Offset, TimestampMs, TopicPartition};
 use tokio::time::sleep;
@@ -16,20 +16,22 @@ use tokio::time::sleep;
 impl SharePartition {
     /// Reads the state and creates the window. Waits for as long as the share coordinator is unavailable.
     pub(super) async fn load(&self) -> Result<(), StateError> {
+        let (group, TopicPartition { topic, partition }) = (&self.key.group, self.partition.topic_partition());
         let mut has_failed = false;
         let (start, stored) = loop {
             match self.read_state().await {
                 Ok(Some(read)) => break read,
-                Err(StateError::Unavailable(error)) if !std::mem::replace(&mut has_failed, true) => {
-                    let group = &self.key.group;
-                    let TopicPartition { topic, partition } = self.partition.topic_partition();
-                    warn!(%group, %topic, %partition, %error, "could not read the state of a queue, which delivers nothing meanwhile; check the replicas of __share_group_state");
+                Err(StateError::Unavailable(_)) if !std::mem::replace(&mut has_failed, true) => {
+                    warn!(%group, %topic, %partition, "a queue delivers nothing until the leader of its partition of __share_group_state answers; see `klamm cluster health`");
                 }
                 Ok(None) | Err(StateError::Unavailable(_)) => {}
                 Err(error) => return Err(error),
             }
             sleep(RETRY_PAUSE).await;
         };
+        if has_failed {
+            info!(%group, %topic, %partition, "a queue delivers again");
+        }
         let mut state = self.state.lock();
         let mut window = Window::new(start, stored.ranges, state.settings.clone(), self.cx.waiting_memory.clone());
         window.totals = state.totals;
