@@ -105,7 +105,6 @@ impl Recovery<'_> {
     /// Cuts off a batch that was not written completely.
     fn cut_incomplete(&self, segment: &Segment, end: u64, offset: Offset) -> Result<(), Error> {
         let TopicPartition { topic, partition } = self.topic_partition;
-        let bytes = segment.end() - end;
         let path = segment.path(self.directory.path, segment::LOG);
         let mut scanner = Scanner::open(&path, offset)?;
         let content_end = tail::content_end(&self.directory.open_log_file(segment.base_offset)?, end, segment.end())
@@ -118,7 +117,7 @@ impl Recovery<'_> {
             checkpoint::sync_directory(self.directory.disk, self.directory.path)?;
             warn!(%topic, %partition, %offset, "an incomplete batch contains intact ones; see `klamm cluster set-aside`");
         }
-        info!(%topic, %partition, %offset, position = end, bytes, "cut off an incomplete batch");
+        info!(%topic, %partition, %offset, position = end, bytes = content_end - end, "cut off an incomplete batch");
         self.set_length(segment, end)
     }
 
