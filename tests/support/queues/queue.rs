@@ -61,15 +61,15 @@ pub fn create_group(brokers: &[String], group: &str, topic: &Topic, settings: &[
     });
 }
 
-/// Connects to the leader of partition 0, and returns its address too.
-fn leader(brokers: &[String], topic: &Topic) -> Option<(Client, String)> {
+/// Connects to the leader of partition 0, and returns its address and epoch too.
+fn leader(brokers: &[String], topic: &Topic) -> Option<(Client, String, i32)> {
     brokers.iter().find_map(|broker| {
         let metadata =
             Client::connect_unless_killed(broker)?.call_unless_killed(&metadata_request(&[&topic.name]), 12)?;
-        let id = metadata.topics[0].partitions.iter().find(|partition| partition.partition_index == 0)?.leader_id;
-        let found = metadata.brokers.iter().find(|broker| broker.node_id == id)?;
+        let partition = metadata.topics[0].partitions.iter().find(|partition| partition.partition_index == 0)?;
+        let found = metadata.brokers.iter().find(|broker| broker.node_id == partition.leader_id)?;
         let address = format!("{}:{}", &*found.host, found.port);
-        Some((Client::connect_unless_killed(&address)?, address))
+        Some((Client::connect_unless_killed(&address)?, address, partition.leader_epoch))
     })
 }
 
@@ -92,13 +92,17 @@ pub struct Ledger {
     delivered: BTreeMap<i64, (String, Instant)>,
     /// A member has sent an acknowledgement that finishes the record.
     decided: BTreeSet<i64>,
-    /// When the broker confirmed that, and whether the record was rejected.
-    confirmed: BTreeMap<i64, (Instant, bool)>,
-    /// Apache Kafka has confirmed the record.
-    confirmed_by_kafka: BTreeSet<i64>,
+    confirmed: BTreeMap<i64, Confirmation>,
     /// The offsets of each key that were delivered.
     by_key: BTreeMap<String, BTreeSet<i64>>,
     violations: Vec<String>,
+}
+
+/// The broker's answer to an acknowledgement that finishes a record.
+struct Confirmation {
+    at: Instant,
+    is_rejected: bool,
+    leader_epoch: i32,
 }
 
 impl Queue<'_> {
@@ -144,7 +148,7 @@ impl Queue<'_> {
 
     /// Produces until there is an error.
     fn produce(&self, ledger: &Mutex<Ledger>, stop: &AtomicBool, random: &mut Random) -> Option<()> {
-        let (mut client, _) = leader(self.brokers, self.topic)?;
+        let (mut client, ..) = leader(self.brokers, self.topic)?;
         while !stop.load(Ordering::Relaxed) && ledger.lock().ok()?.backlog() < BACKLOG_MAX {
             let records: Vec<_> =
                 (0..=random.below(8)).map(|_| (random.below(KEYS), now_ms() + random.below(30))).collect();
@@ -164,7 +168,7 @@ impl Queue<'_> {
         kafka: Option<&str>,
         random: &mut Random,
     ) -> Option<()> {
-        let (mut client, address) = leader(self.brokers, self.topic)?;
+        let (mut client, address, leader_epoch) = leader(self.brokers, self.topic)?;
         let (mut session, is_kafka) = (ShareSession::new(self.group, self.topic.id, [0]), kafka == Some(&address));
         let mut finishing: Vec<(i64, bool)> = Vec::new();
         while !stop.load(Ordering::Relaxed) {
@@ -176,17 +180,16 @@ impl Queue<'_> {
                 response.responses.iter().flat_map(|topic| &topic.partitions).flat_map(|one| batch::read(&one.records));
             let values: BTreeMap<i64, String> = batches.flat_map(|batch| batch.values).collect();
             let mut ledger = ledger.lock().ok()?;
-            ledger.confirmed_by_kafka.extend(finishing.iter().filter(|_| is_kafka).map(|(offset, _)| offset));
-            ledger
-                .confirmed
-                .extend(finishing.drain(..).map(|(offset, is_rejected)| (offset, (Instant::now(), is_rejected))));
+            for (offset, is_rejected) in finishing.drain(..) {
+                ledger.confirmed.insert(offset, Confirmation { at: Instant::now(), is_rejected, leader_epoch });
+            }
             let each = ranges
                 .iter()
                 .flat_map(|range| (range.first..=range.last).map(|at| Acquired { first: at, last: at, ..*range }));
             for Acquired { first: offset, .. } in each.clone() {
                 // If a retry from its last leadership is fenced, Apache Kafka reads the state again, without a new epoch. It then misses the
-                // acknowledgements that it is still writing. If Klamm delivers such a record, that is a violation.
-                if is_kafka && ledger.confirmed_by_kafka.remove(&offset) {
+                // acknowledgements that it is still writing. If a later leader delivers such a record, that is a violation.
+                if is_kafka && ledger.confirmed.get(&offset).is_some_and(|one| one.leader_epoch == leader_epoch) {
                     ledger.confirmed.remove(&offset);
                 }
                 ledger.deliver(offset, &values[&offset], asked_at, self.is_selecting);
@@ -211,7 +214,7 @@ impl Queue<'_> {
         wait_until_within(PATIENCE, "every rejected record has a dead letter", || {
             let request = fetch_request(12, self.dead_letters, &[(0, next)]);
             let response = leader(self.brokers, self.dead_letters)
-                .and_then(|(mut client, _)| client.call_unless_killed(&request, 12));
+                .and_then(|(mut client, ..)| client.call_unless_killed(&request, 12));
             let records = response.and_then(|mut response| response.responses.pop()?.partitions.pop()?.records);
             for batch in batch::read(&records.unwrap_or_default()) {
                 for ((_, value), origin) in batch.values.iter().zip(origins(&batch.plain_records)) {
@@ -233,7 +236,7 @@ impl Ledger {
 
     /// The records whose rejection was confirmed, with their values.
     fn rejected(&self) -> BTreeMap<i64, String> {
-        let rejected = self.confirmed.iter().filter(|(_, (_, is_rejected))| *is_rejected);
+        let rejected = self.confirmed.iter().filter(|(_, one)| one.is_rejected);
         rejected.map(|(offset, _)| (*offset, self.delivered[offset].0.clone())).collect()
     }
 
@@ -242,7 +245,7 @@ impl Ledger {
         let (key, due) = value.split_once(' ').expect("the producer wrote a key and a time");
         let of_key = self.by_key.entry(key.into()).or_default();
         let checks = [
-            (self.confirmed.get(&offset).is_some_and(|(at, _)| *at < asked_at), "came back after it was finished"),
+            (self.confirmed.get(&offset).is_some_and(|one| one.at < asked_at), "came back after it was finished"),
             (is_selecting && due.parse::<i64>().is_ok_and(|due| now_ms() < due), "came before its time"),
             (
                 is_selecting && of_key.range(..offset).any(|earlier| !self.decided.contains(earlier)),

@@ -135,7 +135,8 @@ pub(crate) async fn write(
     request: WriteShareGroupStateRequest,
 ) -> WriteShareGroupStateResponse {
     use crate::wire::messages::write_share_group_state_request::PartitionData;
-    /// All ranges are stored, or none if any writer is fenced.
+    /// All ranges are stored, or none if any writer is fenced. With a success, Apache Kafka would also confirm the acknowledgements of the
+    /// fenced writer, which the leader has not read.
     fn merge(mut all: PartitionData, next: PartitionData) -> PartitionData {
         all.state_epoch = all.state_epoch.min(next.state_epoch);
         all.leader_epoch = all.leader_epoch.min(next.leader_epoch);
