@@ -122,9 +122,10 @@ impl CurrentAssignment {
         self.held().all(|(topic, index)| owned.get(&topic).is_some_and(|all| all.contains(&index)))
     }
 
-    /// Whether the member has got a partition since `before`.
+    /// Whether the member has got a partition since `before`, even one that it was revoking then.
     pub(super) fn has_more_than(&self, before: &CurrentAssignment) -> bool {
-        self.held().any(|(topic, index)| before.since(topic, index).is_none())
+        let had = |topic, index| before.assigned.get(topic).is_some_and(|all| all.contains_key(index));
+        self.assigned.iter().any(|(topic, all)| all.keys().any(|index| !had(topic, index)))
     }
 
     /// The partitions that the member may read.

@@ -159,13 +159,13 @@ impl ConsumerGroup {
             None => Cow::Owned(CurrentAssignment::default()),
         };
         let has_reported = from.former.is_none() && from.known.is_some_and(|known| known.has_reported(request));
+        let joins = request.action == HeartbeatAction::Join;
         let next = if current.is_reconciled(target_epoch) && !has_new_topics {
             current
         } else {
             let topics = draft.subscribed_topics(&subscription.subscribed, cx.image);
             let target = subscribed_part(&target, &topics);
             let owned = request.owned.as_ref();
-            let joins = request.action == HeartbeatAction::Join;
             let (target, confirmed) = (&*target, epoch);
             let to =
                 Reconciliation { epoch: target_epoch, target, owned, confirmed, has_new_topics, joins, has_reported };
@@ -184,7 +184,12 @@ impl ConsumerGroup {
             }
         };
         let has_changed = before.is_none_or(|before| *before != *next);
-        let has_reported = has_reported && !(has_changed && before.is_some_and(|before| next.has_more_than(before)));
+        let gets_partitions = if joins {
+            request.owned.as_ref().is_none_or(|owned| !next.is_part_of(owned))
+        } else {
+            has_changed && before.is_some_and(|before| next.has_more_than(before))
+        };
+        let has_reported = has_reported && !gets_partitions;
         let ack = ack_after(request, epoch, from.known, &next);
         let is_full_request = request.rebalance_timeout.is_some()
             && (request.topics.is_some() || request.expression.is_some())
@@ -198,8 +203,7 @@ impl ConsumerGroup {
         };
         let repeats = from.known.filter(|_| !has_changed).map_or(0, |known| known.repeats.saturating_add(1));
         let interval = cx.times.heartbeat_interval;
-        let sends_assignment =
-            request.action == HeartbeatAction::Join || is_full_request || ack != AssignmentAck::Received;
+        let sends_assignment = joins || is_full_request || ack != AssignmentAck::Received;
         let reply = HeartbeatReply {
             member_id: from.id.clone(),
             epoch: next.epoch,

@@ -291,6 +291,33 @@ fn a_member_receives_a_partition_before_it_must_revoke_it() {
     }
 }
 
+#[test]
+fn a_partition_that_returns_to_a_member_arrives_before_its_next_revocation() {
+    let (mut world, kept, _) = with_two_members();
+    world.pass(2 * SECOND);
+    world.heartbeat(&join("c", &["t"])).unwrap();
+    world.heartbeat(&join("d", &["t"])).unwrap();
+    world.pass(2 * SECOND);
+    let rest = world.heartbeat(&beat("a", 3)).unwrap().assignment.unwrap();
+    assert_eq!(count(&rest), 1);
+    for id in ["c", "d"] {
+        world.heartbeat(&HeartbeatRequest { action: HeartbeatAction::Leave, ..beat(id, 0) }).unwrap();
+    }
+    world.pass(2 * SECOND);
+    let lost = world.heartbeat(&reads("a", 3, &rest)).unwrap();
+    assert_eq!(lost.assignment.as_ref(), Some(&kept));
+
+    world.heartbeat(&join("e", &["t"])).unwrap();
+    world.heartbeat(&join("f", &["t"])).unwrap();
+    world.pass(2 * SECOND);
+    assert_eq!(
+        world.heartbeat(&reads("a", 3, &rest)).unwrap().assignment.as_ref(),
+        Some(&kept),
+        "a would see no change"
+    );
+    assert_eq!(world.heartbeat(&reads("a", lost.epoch.0, &kept)).unwrap().assignment, Some(rest));
+}
+
 /// KAFKA-19222, KAFKA-19233, KAFKA-19235.
 #[test]
 fn a_member_may_repeat_a_request_whose_response_was_lost() {

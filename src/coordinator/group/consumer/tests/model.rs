@@ -53,10 +53,13 @@ impl Client {
                     self.target = Some(assignment);
                 }
             }
-            Err(_) => {
-                *self = Client { topics: self.topics.clone(), instance: self.instance.clone(), ..Client::default() }
-            }
+            Err(_) => self.start_over(),
         }
+    }
+
+    /// Gives up its partitions, and will join again with the same id.
+    fn start_over(&mut self) {
+        *self = Client { topics: self.topics.clone(), instance: self.instance.clone(), ..Client::default() };
     }
 
     /// Takes the next step to the new assignment. Like real clients, it revokes partitions first, and reads new ones after the next
@@ -86,6 +89,17 @@ fn check_alone(clients: &BTreeMap<String, Client>, seed: u64) {
             let other = readers.insert(partition, id);
             assert_eq!(other, None, "seed {seed}: {id} reads {partition:?}, too");
         }
+    }
+}
+
+/// Checks that a member reads its partitions if the group counts on that. Otherwise it may never confirm their revocation.
+fn check_reports(world: &World, clients: &BTreeMap<String, Client>, seed: u64) {
+    for (id, client) in clients.iter().filter(|(_, client)| client.is_in) {
+        let Some(member) = world.group.members.get(id.as_str()).filter(|member| member.reported_all) else { continue };
+        let is_read =
+            |(topic, all): (&TopicId, &BTreeSet<_>)| client.reads.get(topic).is_some_and(|own| all.is_subset(own));
+        let assigned = member.current.partitions();
+        assert!(assigned.iter().all(is_read), "seed {seed}: {id} has not reported {assigned:?}: {client:?}");
     }
 }
 
@@ -130,6 +144,7 @@ fn run(seed: u64) {
             4 if random.one_in(3) => world.reload(),
             5..10 => world.pass(Duration::from_millis(random.below(2000))),
             _ if ids.is_empty() => {}
+            10 if random.one_in(8) => clients.get_mut(random.pick(&ids)).unwrap().start_over(),
             10..13 => clients.get_mut(random.pick(&ids)).unwrap().follow(),
             _ => {
                 let id = random.pick(&ids);
@@ -152,6 +167,7 @@ fn run(seed: u64) {
             }
         }
         check_alone(&clients, seed);
+        check_reports(&world, &clients, seed);
     }
     for round in 0..12 {
         world.pass(10 * SECOND);
