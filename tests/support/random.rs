@@ -7,10 +7,11 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 pub struct Random(u64);
 
-/// Returns `KLAMM_TEST_SEED` or a seed from the clock, and prints it.
+/// Returns `KLAMM_TEST_SEED`, or else a seed from `KLAMM_TEST_SLICE` or the clock, and prints it.
 pub fn seed() -> u64 {
+    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a seed is a number"));
     let now = || std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(1, |t| t.as_millis() as u64);
-    let seed = std::env::var("KLAMM_TEST_SEED").map_or_else(|_| now(), |s| s.parse().expect("the seed is a number"));
+    let seed = number("KLAMM_TEST_SEED").or_else(|| Some(number("KLAMM_TEST_SLICE")? * 1000)).unwrap_or_else(now);
     println!("KLAMM_TEST_SEED={seed}");
     seed
 }

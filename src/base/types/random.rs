@@ -32,10 +32,13 @@ impl Random {
 
 #[cfg(debug_assertions)]
 impl Random {
+    fn slice() -> Option<u64> {
+        std::env::var("KLAMM_TEST_SLICE").ok().map(|slice| slice.parse().expect("the slice is a number"))
+    }
+
     /// The first of `count` seeds for a generator whose runs repeat each other. CI moves on with `KLAMM_TEST_SLICE`.
     pub fn slice_start(count: u64) -> u64 {
-        std::env::var("KLAMM_TEST_SLICE")
-            .map_or(0, |slice| slice.parse::<u64>().expect("the slice is a number") * count)
+        Random::slice().unwrap_or(0) * count
     }
 
     /// Returns `KLAMM_TEST_SEED` or else `default`, and prints it.
@@ -45,9 +48,10 @@ impl Random {
         seed
     }
 
-    /// A seed that differs between runs, unless `KLAMM_TEST_SEED` is set.
+    /// A seed that differs between runs, unless `KLAMM_TEST_SEED` or `KLAMM_TEST_SLICE` is set.
     pub fn varying_seed() -> u64 {
-        Random::seed_or(std::time::UNIX_EPOCH.elapsed().map_or(1, |time| time.as_secs()))
+        let now = || std::time::UNIX_EPOCH.elapsed().map_or(1, |time| time.as_millis() as u64);
+        Random::seed_or(Random::slice().map_or_else(now, |slice| slice * 1000))
     }
 
     /// One of the independent streams of a seed.

@@ -19,7 +19,7 @@ from confluent_kafka_base import admin, created_topic, producer
 from harness import BOOTSTRAP, cases_for, eventually, main, new_topic
 
 SECONDS = int(os.environ.get("KLAMM_TEST_SECONDS", "6"))
-SEED = int(os.environ.get("KLAMM_TEST_SEED", time.time_ns()))
+SEED = int(os.environ.get("KLAMM_TEST_SEED") or os.environ.get("KLAMM_TEST_SLICE") or time.time_ns())
 PARTITIONS, MEMBERS = 12, 20
 # Who dies is noticed by the end of its session.
 SETTLES_WITHIN = 6 + 5

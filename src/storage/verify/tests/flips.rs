@@ -6,35 +6,17 @@
 use super::*;
 use crate::record::{BatchInfo, BatchView};
 use crate::tests::bytes_of;
+use crate::types::Random;
 use crate::{Bound, Minimum};
-
-/// Chooses a bit for each byte, with a seed that is printed.
-struct Bits(u64);
-
-impl Bits {
-    fn seeded() -> Bits {
-        let given = std::env::var("KLAMM_TEST_SEED").ok().map(|seed| seed.parse().expect("a seed is a number"));
-        let seed = given.unwrap_or_else(|| uuid::Uuid::new_v4().as_u64_pair().0);
-        println!("KLAMM_TEST_SEED={seed}");
-        Bits(seed | 1)
-    }
-
-    fn next(&mut self) -> u8 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        1 << (self.0 >> 61)
-    }
-}
 
 /// Flips one bit of each byte of these files, one at a time, and calls `check` with file, position and bit while it is flipped.
 fn flip_each(files: &[PathBuf], mut check: impl FnMut(&Path, usize, u8)) -> usize {
-    let mut bits = Bits::seeded();
+    let mut random = Random::new(Random::varying_seed());
     let mut flips = 0;
     for path in files {
         let whole = fs::read(path).unwrap();
         for place in 0..whole.len() {
-            let (bit, mut bytes) = (bits.next(), whole.clone());
+            let (bit, mut bytes) = (1 << random.below(8_u8), whole.clone());
             bytes[place] ^= bit;
             fs::write(path, bytes).unwrap();
             check(path, place, bit);
