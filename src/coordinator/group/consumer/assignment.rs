@@ -133,6 +133,20 @@ impl CurrentAssignment {
         self.assigned.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect()
     }
 
+    /// Whether a member that has not confirmed the epoch of this revocation owns just what it leaves.
+    pub(super) fn looks_unchanged(&self, confirmed: MemberEpoch, owned: Option<&Partitions>) -> bool {
+        !self.revoking.is_empty() && confirmed != self.epoch && owned == Some(&self.partitions())
+    }
+
+    /// Assigns the partitions of the revocation again, so that it can begin anew.
+    pub(super) fn without_revocation(&self) -> CurrentAssignment {
+        let mut assigned = self.assigned.clone();
+        for (topic, partitions) in &self.revoking {
+            assigned.entry(*topic).or_default().extend(partitions);
+        }
+        CurrentAssignment { state: MemberState::Waiting, assigned, revoking: Assigned::new(), ..*self }
+    }
+
     /// The next step towards the target. Returns an equal assignment if the member has to wait.
     pub(super) fn reconcile(
         &self,

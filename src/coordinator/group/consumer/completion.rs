@@ -21,7 +21,7 @@ pub enum ConsumerGroupCompletion {
 #[derive(Debug)]
 pub enum SessionRenewal {
     /// The member stays in the group.
-    Heartbeat { member: MemberId, ack: AssignmentAck, has_reported: bool, repeats: u8 },
+    Heartbeat { member: MemberId, ack: AssignmentAck, has_reported: bool, waits: u8 },
     /// A static member has left and will return.
     TemporaryLeave { member: MemberId },
 }

@@ -3,8 +3,8 @@
 //! When a response was lost, Kafka may fence the member that repeats its request. Here the member may repeat it with the previous epoch,
 //! even without its partitions, and gets its assignment again.
 //!
-//! Clients report their partitions only after a change. One that has never received a partition would see none in its revocation, and never
-//! confirm that. So a revocation waits until the member has acknowledged its assignment, or has been sent it several times.
+//! Clients report their partitions only after a change. One that has never adopted a partition would see none in its revocation, and never
+//! confirm that. So a revocation waits for some heartbeats if the member may lack the partition.
 //!
 //! Source: `GroupMetadataManager.consumerGroupHeartbeat`.
 
@@ -30,7 +30,9 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// A member acknowledges nothing if it had its assignment before the group was loaded, so the wait must end.
-const REPEATS_BEFORE_REVOCATION: u8 = 4;
+const WAITS_FOR_ACK: u8 = 4;
+/// A member may be unable to adopt a partition, such as one of a deleted topic.
+const WAITS_FOR_ADOPTION: u8 = 16;
 
 /// The member that sends a request.
 pub(super) struct Requester<'a> {
@@ -149,17 +151,23 @@ impl ConsumerGroup {
         let (target_epoch, target) = self.update_target(&draft, needs_assignment, cx, &mut records);
 
         let before = from.known.map(|known| &known.current);
+        let joins = request.action == HeartbeatAction::Join;
+        let would_miss_revocation =
+            !joins && before.is_some_and(|before| before.looks_unchanged(epoch, request.owned.as_ref()));
         let current = match before {
             // A returning member keeps its partitions, but has not confirmed any epoch.
             Some(current) if from.former.is_some() => {
                 let epoch = MemberEpoch::FIRST;
                 Cow::Owned(CurrentAssignment { epoch, previous: epoch, ..current.clone() })
             }
+            Some(current) if would_miss_revocation => Cow::Owned(current.without_revocation()),
             Some(current) => Cow::Borrowed(current),
             None => Cow::Owned(CurrentAssignment::default()),
         };
-        let has_reported = from.former.is_none() && from.known.is_some_and(|known| known.has_reported(request));
-        let joins = request.action == HeartbeatAction::Join;
+        let has_reported = from.former.is_none()
+            && !would_miss_revocation
+            && from.known.is_some_and(|known| known.has_reported(request));
+        let mut waits = 0;
         let next = if current.is_reconciled(target_epoch) && !has_new_topics {
             current
         } else {
@@ -175,12 +183,12 @@ impl ConsumerGroup {
             };
             let next = current.reconcile(&to, is_free);
             let begins_revocation = current.revoking.is_empty() && !next.revoking.is_empty();
-            let may_lack_assignment = from.known.is_some_and(|known| known.repeats < REPEATS_BEFORE_REVOCATION)
-                && ack_after(request, epoch, from.known, &current) != AssignmentAck::Received;
-            if begins_revocation && may_lack_assignment && !(has_reported || has_new_topics || joins) {
-                current
-            } else {
-                Cow::Owned(next)
+            match from.known.filter(|_| begins_revocation && !has_reported && !joins) {
+                Some(known) if known.waits < waits_before_revocation(request, epoch, known, &next) => {
+                    waits = known.waits + 1;
+                    current
+                }
+                _ => Cow::Owned(next),
             }
         };
         let has_changed = before.is_none_or(|before| *before != *next);
@@ -201,7 +209,6 @@ impl ConsumerGroup {
                 target_epoch != self.epoch_after(&records)
             }
         };
-        let repeats = from.known.filter(|_| !has_changed).map_or(0, |known| known.repeats.saturating_add(1));
         let interval = cx.times.heartbeat_interval;
         let sends_assignment = joins || is_full_request || ack != AssignmentAck::Received;
         let reply = HeartbeatReply {
@@ -214,7 +221,7 @@ impl ConsumerGroup {
             debug!(group = %self.id, member = %from.id, member_epoch = %next.epoch, state = ?next.state, "updated member assignment");
             records.push(ConsumerGroupRecord::Current(from.id.clone(), Some(next.into_owned())));
         }
-        let renewal = SessionRenewal::Heartbeat { member: from.id, ack, has_reported, repeats };
+        let renewal = SessionRenewal::Heartbeat { member: from.id, ack, has_reported, waits };
         Ok(CoordinatorResult { records, reply, completion: ConsumerGroupCompletion::Renewal(renewal) })
     }
 
@@ -334,6 +341,22 @@ impl ConsumerGroup {
         };
         records.iter().rev().find_map(epoch).unwrap_or(self.epoch)
     }
+}
+
+/// For how many heartbeats the revocation `next` may wait, if the member has not reported all its partitions.
+fn waits_before_revocation(
+    request: &HeartbeatRequest,
+    epoch: MemberEpoch,
+    member: &ConsumerMember,
+    next: &CurrentAssignment,
+) -> u8 {
+    // Even if it has received the assignment: librdkafka begins with one only after it has reported the previous one.
+    let sees_no_change = request.owned.as_ref() == Some(&next.partitions());
+    // Without a new epoch, a report from before the adoption would pass for the confirmation.
+    if sees_no_change || next.epoch == member.current.epoch {
+        return WAITS_FOR_ADOPTION;
+    }
+    if ack_after(request, epoch, Some(member), &member.current) == AssignmentAck::Received { 0 } else { WAITS_FOR_ACK }
 }
 
 /// What must still acknowledge the assignment `next`, after a heartbeat of a member that has confirmed `epoch`.

@@ -27,8 +27,8 @@ pub struct ConsumerMember {
     pub(super) target: Option<Arc<Partitions>>,
     pub(super) current: CurrentAssignment,
     pub(super) ack: AssignmentAck,
-    /// How many heartbeats it has sent since its assignment changed.
-    pub(super) repeats: u8,
+    /// For how many of its heartbeats a revocation has waited.
+    pub(super) waits: u8,
     /// It has reported that it owns its partitions, and has got no others since.
     pub(super) reported_all: bool,
     /// When the session ends; `None` before it begins.

@@ -180,9 +180,9 @@ impl ConsumerGroup {
     /// Ends a member's request after its records have been applied.
     pub fn complete(&mut self, renewal: SessionRenewal, cx: &ConsumerGroupContext<'_>) {
         match renewal {
-            SessionRenewal::Heartbeat { member, ack, has_reported, repeats } => {
+            SessionRenewal::Heartbeat { member, ack, has_reported, waits } => {
                 if let Some(member) = self.members.get_mut(&member) {
-                    (member.reported_all, member.repeats) = (has_reported, repeats);
+                    (member.reported_all, member.waits) = (has_reported, waits);
                 }
                 self.renew_session(&member, ack, cx);
                 self.follow_metadata(cx);

@@ -41,7 +41,9 @@ impl World {
     fn put_topic(&mut self, name: &str, partitions: i32) {
         let name = TopicName::new(name).unwrap();
         let known = self.image.topic(name.as_str()).cloned();
-        let id = known.as_ref().map_or_else(TopicId::random, |topic| topic.id);
+        // The ids decide the order of topics, which a seed must repeat.
+        let new_id = TopicId(uuid::Uuid::from_u64_pair(1, self.image.position.offset.0 as u64));
+        let id = known.as_ref().map_or(new_id, |topic| topic.id);
         let mut records = Vec::new();
         if known.is_none() {
             records.push(TopicRecord { name, topic_id: id }.into());
@@ -316,6 +318,29 @@ fn a_partition_that_returns_to_a_member_arrives_before_its_next_revocation() {
         "a would see no change"
     );
     assert_eq!(world.heartbeat(&reads("a", lost.epoch.0, &kept)).unwrap().assignment, Some(rest));
+}
+
+#[test]
+fn a_member_that_drops_a_topic_adopts_its_partitions_before_it_must_revoke_them() {
+    let mut world = World::new(&[("t", 1)]);
+    let first = world.heartbeat(&join("a", &["t", "u"])).unwrap();
+    world.put_topic("u", 1);
+    let queued = world.heartbeat(&beat("a", first.epoch.0)).unwrap();
+    let (epoch, kept, all) = (queued.epoch.0, first.assignment.unwrap(), queued.assignment.unwrap());
+    let dropped = world.heartbeat(&full("a", epoch, &["t"], &kept)).unwrap();
+    assert_eq!(dropped.assignment.as_ref(), Some(&all), "a would see no change");
+    assert_eq!(world.heartbeat(&reads("a", epoch, &all)).unwrap().assignment, Some(kept));
+}
+
+#[test]
+fn a_revocation_does_not_wait_for_ever_for_a_member_that_cannot_adopt_a_partition() {
+    let mut world = World::new(&[("t", 1)]);
+    let mut epoch = world.heartbeat(&join("a", &["t"])).unwrap().epoch.0;
+    world.remove_topic("t");
+    for _ in 0..20 {
+        epoch = world.heartbeat(&reads("a", epoch, &Partitions::new())).unwrap().epoch.0;
+    }
+    assert_eq!((world.group.state(), world.group.variant.readers.len()), ("Stable", 0));
 }
 
 /// KAFKA-19222, KAFKA-19233, KAFKA-19235.

@@ -18,7 +18,11 @@ struct Client {
     reads: Partitions,
     /// The new assignment that the client has not adopted yet.
     target: Option<Partitions>,
+    /// Like librdkafka, it finishes and reports one assignment before it looks at the newest one. Java changes its target at once.
+    is_queueing: bool,
+    queued: Option<Partitions>,
     topics: Vec<&'static str>,
+    has_new_topics: bool,
     instance: Option<Arc<str>>,
     /// It has worked on an assignment since its last report.
     must_report: bool,
@@ -30,7 +34,11 @@ struct Client {
 
 impl Client {
     /// Like real clients, it reports its partitions only after it has worked on a new assignment, and sends all fields after a failure.
-    fn heartbeat(&self, id: &str) -> HeartbeatRequest {
+    fn heartbeat(&mut self, id: &str) -> HeartbeatRequest {
+        // No broker could tell a report in the middle of an outdated assignment from the confirmation of the next one.
+        while self.is_queueing && (self.must_report || self.has_failed) && self.target.is_some() {
+            self.follow();
+        }
         let request = if !self.is_in {
             join(id, &self.topics)
         } else if self.has_failed {
@@ -40,16 +48,20 @@ impl Client {
         } else {
             beat(id, self.epoch)
         };
-        HeartbeatRequest { instance: self.instance.clone(), ..request }
+        let topics = if self.has_new_topics { join(id, &self.topics).topics } else { request.topics };
+        HeartbeatRequest { instance: self.instance.clone(), topics, ..request }
     }
 
     fn handle(&mut self, response: Result<HeartbeatReply, DetailedGroupError>) {
         match response {
             Ok(reply) => {
                 (self.is_in, self.epoch) = (true, reply.epoch.0);
-                (self.must_report, self.has_failed, self.losses) = (false, false, 0);
+                (self.must_report, self.has_new_topics, self.has_failed, self.losses) = (false, false, false, 0);
+                let newest = reply.assignment.or(self.queued.take());
                 let known = self.target.as_ref().unwrap_or(&self.reads);
-                if let Some(assignment) = reply.assignment.filter(|assignment| assignment != known) {
+                if self.is_queueing && self.target.is_some() {
+                    self.queued = newest;
+                } else if let Some(assignment) = newest.filter(|assignment| assignment != known) {
                     self.target = Some(assignment);
                 }
             }
@@ -59,7 +71,8 @@ impl Client {
 
     /// Gives up its partitions, and will join again with the same id.
     fn start_over(&mut self) {
-        *self = Client { topics: self.topics.clone(), instance: self.instance.clone(), ..Client::default() };
+        let Client { topics, instance, is_queueing, .. } = std::mem::take(self);
+        *self = Client { topics, instance, is_queueing, ..Client::default() };
     }
 
     /// Takes the next step to the new assignment. Like real clients, it revokes partitions first, and reads new ones after the next
@@ -109,6 +122,10 @@ fn a_partition_never_has_two_readers_and_finally_has_one() {
     (first..first + CASES).for_each(run);
 }
 
+fn some_topics(random: &mut Random) -> Vec<&'static str> {
+    TOPICS.into_iter().filter(|_| !random.one_in(3)).collect()
+}
+
 fn run(seed: u64) {
     let mut random = Random::stream(seed, 0);
     let mut world = World::new(&[("t", 5), ("u", 3)]);
@@ -117,13 +134,13 @@ fn run(seed: u64) {
         let ids: Vec<String> = clients.keys().cloned().collect();
         match random.below(20_u8) {
             0 | 1 if ids.len() < 6 => {
-                let topics = TOPICS.into_iter().filter(|_| !random.one_in(3)).collect();
+                let (topics, is_queueing) = (some_topics(&mut random), random.one_in(2));
                 let instance = random.one_in(3).then(|| Arc::from(format!("i{step}")));
-                clients.insert(format!("m{step}"), Client { topics, instance, ..Client::default() });
+                clients.insert(format!("m{step}"), Client { topics, instance, is_queueing, ..Client::default() });
             }
             2 if !ids.is_empty() => {
                 let id = random.pick(&ids);
-                let client = clients.remove(id).unwrap();
+                let mut client = clients.remove(id).unwrap();
                 // Otherwise the client crashes without leaving.
                 if client.is_in && random.one_in(2) {
                     let request = client.heartbeat(id);
@@ -131,8 +148,8 @@ fn run(seed: u64) {
                     let leaving = if is_back { HeartbeatAction::LeaveForNow } else { HeartbeatAction::Leave };
                     let _ = world.heartbeat(&HeartbeatRequest { action: leaving, ..request });
                     if is_back {
-                        let again = Client { topics: client.topics, instance: client.instance, ..Client::default() };
-                        clients.insert(format!("m{step}"), again);
+                        client.start_over();
+                        clients.insert(format!("m{step}"), client);
                     }
                 }
             }
@@ -145,6 +162,10 @@ fn run(seed: u64) {
             5..10 => world.pass(Duration::from_millis(random.below(2000))),
             _ if ids.is_empty() => {}
             10 if random.one_in(8) => clients.get_mut(random.pick(&ids)).unwrap().start_over(),
+            11 if random.one_in(3) => {
+                let client = clients.get_mut(random.pick(&ids)).unwrap();
+                (client.topics, client.has_new_topics) = (some_topics(&mut random), true);
+            }
             10..13 => clients.get_mut(random.pick(&ids)).unwrap().follow(),
             _ => {
                 let id = random.pick(&ids);
@@ -163,7 +184,8 @@ fn run(seed: u64) {
         for (id, client) in &mut clients {
             let is_late = world.group.members.get(id.as_str()).and_then(|member| member.expires_at);
             if client.is_in && is_late.is_some_and(|at| at < world.now.instant + 5 * SECOND) {
-                client.handle(world.heartbeat(&client.heartbeat(id)));
+                let response = world.heartbeat(&client.heartbeat(id));
+                client.handle(response);
             }
         }
         check_alone(&clients, seed);
