@@ -8,7 +8,7 @@ use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -39,21 +39,20 @@ const UNKNOWN_TOPIC: i16 = 3;
 /// The process must have ended after this many batches.
 const BATCHES_MAX: usize = 3_000;
 
-/// The changes at which the process is killed: the operation, the description of the change, and how many such changes happen during
-/// startup.
-const POINTS: [(&str, &str, usize); 12] = [
-    ("roll: create the producer snapshot", "create .snapshot", 0),
-    ("roll: create the index", "create .index", 0),
-    ("roll: create the segment", "roll .log", 0),
-    ("roll: truncate the old segment", "length .log", 0),
-    ("retention: rename a file", "rename .log.deleted", 0),
-    ("retention: remove a file", "remove .index.deleted", 0),
-    ("deletion: rename the directory", "rename -delete", 0),
-    ("deletion: remove a file", "remove 00000000000000000000.log", 0),
-    ("creation: create the directory", "folder t-", 3),
-    ("creation: write the topic ID", "rename partition.metadata", 3),
-    ("checkpoint: write the temporary file", "write recovery-point-offset-checkpoint.tmp", 1),
-    ("checkpoint: rename it", "rename recovery-point-offset-checkpoint", 1),
+/// The changes at which the process is killed: the operation, and the description of the change.
+const POINTS: [(&str, &str); 12] = [
+    ("roll: create the producer snapshot", "create .snapshot"),
+    ("roll: create the index", "create .index"),
+    ("roll: create the segment", "roll .log"),
+    ("roll: truncate the old segment", "length .log"),
+    ("retention: rename a file", "rename .log.deleted"),
+    ("retention: remove a file", "remove .index.deleted"),
+    ("deletion: rename the directory", "rename -delete"),
+    ("deletion: remove a file", "remove 00000000000000000000.log"),
+    ("creation: create the directory", "folder t-"),
+    ("creation: write the topic ID", "rename partition.metadata"),
+    ("checkpoint: write the temporary file", "write recovery-point-offset-checkpoint.tmp"),
+    ("checkpoint: rename it", "rename recovery-point-offset-checkpoint"),
 ];
 
 /// Kills this process at a change.
@@ -64,6 +63,8 @@ struct Failpoint {
     before: bool,
     /// How many matching changes to skip.
     skipped: AtomicUsize,
+    /// The client has its topic and its producer id. Earlier changes do not count.
+    is_armed: AtomicBool,
 }
 
 impl Failpoint {
@@ -71,6 +72,7 @@ impl Failpoint {
         let described = describe(change);
         let (kind, name) = self.point.split_once(' ').expect("a kind and a name");
         if described.as_ref().is_some_and(|(of_kind, path)| *of_kind == kind && path.to_string_lossy().contains(name))
+            && self.is_armed.load(Ordering::Relaxed)
             && self.skipped.fetch_sub(1, Ordering::Relaxed) == 0
         {
             kill_process(getpid(), Signal::KILL).expect("a process can signal itself");
@@ -120,9 +122,13 @@ fn runs_a_broker_until_the_failpoint() {
     let mut words = point.splitn(3, '|');
     let mut word = || words.next().expect("three words").to_owned();
     let (before, skipped, point) = (word() == "before", word().parse().expect("a number"), word());
-    let failpoint = Failpoint { point, before, skipped: AtomicUsize::new(skipped) };
-    let broker = InProcess::start(config(Path::new(&data), &SETTINGS), Disk::watched(Arc::new(failpoint)));
+    let failpoint =
+        Arc::new(Failpoint { point, before, skipped: AtomicUsize::new(skipped), is_armed: AtomicBool::new(false) });
+    let broker = InProcess::start(config(Path::new(&data), &SETTINGS), Disk::watched(failpoint.clone()));
     println!("listening on {}", broker.address());
+    io::stdin().read_line(&mut String::new()).expect("standard input can be read");
+    failpoint.is_armed.store(true, Ordering::Relaxed);
+    println!("armed");
     std::thread::sleep(std::time::Duration::from_secs(60));
 }
 
@@ -145,10 +151,11 @@ fn batch(producer: i64, number: usize) -> bytes::Bytes {
 }
 
 /// Produces records, and creates and deletes topics, until the process is killed.
-fn run_client(address: &str) -> Acknowledged {
+fn run_client(address: &str, arm: impl FnOnce()) -> Acknowledged {
     let mut client = Client::connect(address);
     let producer = new_producer(&mut client);
     let topic = Topic::create(&mut client, 1, &[SEGMENT]);
+    arm();
     let mut acknowledged = Acknowledged { topic, producer, batches: 0, existing: Vec::new(), deleted: Vec::new() };
     let mut next_step = || {
         let request = produce_request(9, &acknowledged.topic, &[(0, batch(producer, acknowledged.batches))]);
@@ -221,13 +228,14 @@ fn check(acknowledged: &Acknowledged, broker: &Broker) {
 
 #[test]
 fn kills_during_file_operations_lose_no_acknowledged_record() {
-    for (work, point, first) in POINTS {
-        for (place, skipped) in [("before", first), ("after", first + 1)] {
+    for (work, point) in POINTS {
+        for (place, skipped) in [("before", 0), ("after", 1)] {
             let directory = tempfile::tempdir_in(super::memory_directory()).expect("a temporary directory can be made");
             let mut child = Command::new(env::current_exe().expect("the path of the executable is known"))
                 .args(["--ignored", "--exact", "disk::failpoints::runs_a_broker_until_the_failpoint", "--nocapture"])
                 .env(DATA, directory.path().join("data"))
                 .env(POINT, format!("{place}|{skipped}|{point}"))
+                .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .stderr(Stdio::null())
                 .spawn()
@@ -235,7 +243,11 @@ fn kills_during_file_operations_lose_no_acknowledged_record() {
             let lines = BufReader::new(child.stdout.take().expect("standard output is piped")).lines();
             let mut lines = lines.map(|line| line.expect("the output is text"));
             let address = lines.find_map(|line| line.strip_prefix("listening on ").map(str::to_owned));
-            let acknowledged = run_client(&address.expect("the process prints its address"));
+            let acknowledged = run_client(&address.expect("the process prints its address"), || {
+                drop(child.stdin.take());
+                // The output also ends if the process is killed at once.
+                lines.find(|line| line == "armed");
+            });
             let status = child.wait().expect("the process can be awaited");
             assert_eq!(std::os::unix::process::ExitStatusExt::signal(&status), Some(9), "{work}: {status}");
             println!("{work}: killed {place} the change, {} batches acknowledged", acknowledged.batches);
