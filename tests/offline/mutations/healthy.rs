@@ -1,6 +1,6 @@
 //! A correct client beside the damaged requests: it produces, records the acknowledgements, and reads everything back.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::support::batch::Batch;
@@ -16,8 +16,8 @@ pub struct Acknowledged {
     pub slowest: Duration,
 }
 
-/// Produces until `stop` is set. Now and then it also requests metadata and reads the last record.
-pub fn produce_until(stop: &AtomicBool, address: &str, topic: &Topic) -> Acknowledged {
+/// Produces until `stop` is set, and counts the records in `count`. Now and then it also requests metadata and reads the last record.
+pub fn produce_until(stop: &AtomicBool, count: &AtomicUsize, address: &str, topic: &Topic) -> Acknowledged {
     let mut client = Client::connect(address);
     let mut acknowledged = Acknowledged::default();
     while !stop.load(Ordering::Relaxed) {
@@ -28,6 +28,7 @@ pub fn produce_until(stop: &AtomicBool, address: &str, topic: &Topic) -> Acknowl
         acknowledged.slowest = acknowledged.slowest.max(began.elapsed());
         assert_eq!((answer.error_code, answer.base_offset), (0, offset as i64), "a healthy producer is served");
         acknowledged.values.push(value.clone());
+        count.store(offset + 1, Ordering::Relaxed);
         if offset.is_multiple_of(10) {
             let metadata = client.call(&metadata_request(&[&topic.name]), 12);
             assert_eq!(metadata.topics[0].error_code, 0);

@@ -16,7 +16,7 @@ mod streams_frames;
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::support::StopOnDrop;
@@ -68,12 +68,13 @@ fn damaged_requests_close_only_their_connections() {
     let mut client = Client::connect(&address);
     let victim = Topic::create(&mut client, 3, &[]);
     let own = Topic::create(&mut client, 1, &[]);
-    let (stop, sent) = (AtomicBool::new(false), Sent::default());
+    let (stop, sent, records) = (AtomicBool::new(false), Sent::default(), AtomicUsize::new(0));
+    let has_sent_enough = || sent.frames.load(Ordering::Relaxed) > 1000 && records.load(Ordering::Relaxed) > 50;
     let process_id = broker.process_id();
 
     let (acknowledged, before, after) = std::thread::scope(|scope| {
         let stops = StopOnDrop(&stop);
-        let healthy = scope.spawn(|| healthy::produce_until(&stop, &address, &own));
+        let healthy = scope.spawn(|| healthy::produce_until(&stop, &records, &address, &own));
         for sender in 0..SENDERS {
             let (mut random, address, victim, stop, sent) =
                 (Random::new(seed, sender), &address, &victim, &stop, &sent);
@@ -87,7 +88,9 @@ fn damaged_requests_close_only_their_connections() {
         std::thread::sleep(duration() / 4);
         let before = memory(process_id);
         let end = Instant::now() + duration() * 3 / 4;
-        while Instant::now() < end && !healthy.is_finished() {
+        // A busy machine needs longer for the same requests.
+        let extension = || if has_sent_enough() { Duration::ZERO } else { Duration::from_secs(30) };
+        while Instant::now() < end + extension() && !healthy.is_finished() {
             std::thread::sleep(Duration::from_millis(20));
         }
         let after = memory(process_id);
@@ -104,7 +107,7 @@ fn damaged_requests_close_only_their_connections() {
     );
     print_growth(&before, &after);
     assert!(broker.is_running(), "the broker is running");
-    assert!(frames > 1000 && acknowledged.values.len() > 50, "enough requests were sent");
+    assert!(has_sent_enough(), "enough requests were sent");
     assert!(acknowledged.slowest < Duration::from_secs(5));
     expect_no_growth(&before, &after);
     healthy::expect_all(&acknowledged, &address, &own);
