@@ -157,7 +157,7 @@ impl CurrentAssignment {
         // A member that has not confirmed the epoch of the revocation may be about to read the partitions.
         let has_revoked = (to.joins || to.confirmed == self.epoch) && !owns(&self.revoking);
         let is_revoking = !self.revoking.is_empty() && !has_revoked;
-        if is_revoking && !to.has_new_topics {
+        if is_revoking && !(to.has_new_topics && to.has_reported) {
             return self.clone();
         }
         let mut assigned = Assigned::new();
