@@ -20,6 +20,7 @@ sync = "background"
 flush_delay = "0ms"
 [admin]
 listen = "127.0.0.1:0"
+open = true
 write = true
 [kafka]
 "group.initial.rebalance.delay.ms" = 0

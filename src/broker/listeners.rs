@@ -111,8 +111,7 @@ pub(super) async fn serve_admin(
     }
     let Some(wanted) = &config.admin.listen else { return Ok(None) };
     let listened = bind_http(wanted).await;
-    let security = listener_security.get(config.listeners.len()).cloned();
-    match listened.and_then(|listener| Admin::serve(listener, config.admin.clone(), security, stop.clone())) {
+    match listened.and_then(|listener| Admin::serve(listener, config, listener_security, stop.clone())) {
         Ok(admin) => {
             let console = if has_console { "console at /" } else { "built without console" };
             info!(address = %admin.address(), "admin listener ready: {console}, metrics at /metrics, health at /healthz");

@@ -10,6 +10,7 @@ use super::model::broker::{
 };
 use super::model::groups::GroupsConfig;
 use super::model::limits::MaxMemory;
+use super::model::listeners::listener::HostPort;
 use super::model::listeners::node_listeners::{ListenersFor, listeners};
 use super::model::listeners::security;
 use super::model::log::{self, LogConfig};
@@ -39,7 +40,7 @@ impl BrokerConfig {
         let admin = self.admin.clone();
         let compressed_batches = self.compressed_batches;
         let first_users = self.first_users.clone();
-        let admin_speaks_tls = admin.tls.is_some();
+        let admin_speaks_tls = Some(admin.tls.is_some());
         let fast_failover = self.fast_failover;
         Native {
             admin,
@@ -150,7 +151,7 @@ impl BrokerConfig {
             log,
             authorizer: AuthorizerConfig::from_settings(&settings)?,
             admin: AdminConfig {
-                tls: native.admin_speaks_tls.then(|| security::tls(&settings, ADMIN)).transpose()?,
+                tls: (native.admin_speaks_tls == Some(true)).then(|| security::tls(&settings, ADMIN)).transpose()?,
                 ..native.admin
             },
             compressed_batches: native.compressed_batches,
@@ -171,6 +172,9 @@ impl BrokerConfig {
             effective: settings.clone(),
             settings,
         };
+        if native.admin_speaks_tls.is_none() {
+            check_passwords_stay_encrypted(&config)?;
+        }
         (config.warnings, config.notes) = warnings::about(&config);
         if let (Some(remark), Some(given)) = (about_listener, config.settings.assigned("controller.listener.names")) {
             let place = given.place.clone();
@@ -198,6 +202,34 @@ fn check_bucket(settings: &Settings, native: &Native) -> Result<(), Error> {
         None if native.tier.backup => Err(Error::Together("backup in [tier] needs a bucket: set url there".into())),
         None | Some(_) => Ok(()),
     }
+}
+
+/// Refuses a console or registry that would undo the TLS of the listeners: it would ask other machines for Kafka's passwords over HTTP.
+/// Turning TLS on instead would break the health checks and scrapes that use the same port.
+fn check_passwords_stay_encrypted(config: &BrokerConfig) -> Result<(), Error> {
+    let mut listeners = Vec::from_iter(config.listeners.iter().filter(|one| config.is_for_clients(one)));
+    if listeners.iter().any(|one| !one.bind.is_loopback()) {
+        listeners.retain(|one| !one.bind.is_loopback());
+    }
+    if listeners.iter().any(|one| one.tls.is_none()) {
+        return Ok(());
+    }
+    let admin = &config.admin;
+    let is_remote = |address: &&HostPort| !address.is_loopback();
+    let has_registry = listeners.iter().any(|one| !one.is_for_controllers);
+    let has_logins = admin.admits_kafka_users() || listeners.iter().any(|one| one.sasl.is_some());
+    let console = admin.listen.as_ref().filter(is_remote).filter(|_| admin.admits_kafka_users());
+    let registry = admin.registry_listen.as_ref().filter(is_remote).filter(|_| has_registry && has_logins);
+    let (door, address) = match (registry, console) {
+        (Some(address), _) => ("schema registry", address),
+        (None, Some(address)) => ("console", address),
+        (None, None) => return Ok(()),
+    };
+    Err(Error::Together(format!(
+        "clients use TLS, but the {door} on {address} would take their logins from other machines over plain HTTP. Add tls = true \
+         under [admin] (KLAMM_ADMIN_TLS=true), which also puts metrics and health checks on HTTPS, or tls = false if a proxy encrypts \
+         the traffic"
+    )))
 }
 
 fn cleaner(settings: &Settings, memory: MaxMemory) -> Option<CleanerConfig> {

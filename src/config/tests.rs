@@ -136,7 +136,9 @@ fn the_example_file_contains_every_key_with_its_default() {
     let effective = defaults.effective.clone();
     assert_eq!(BrokerConfig { settings, effective, ..parsed }, defaults);
 
-    let document: toml::Table = SHOWN_FILE.parse().unwrap();
+    // The file must not make the choice of `tls` for those who copy it.
+    let document: toml::Table = SHOWN_FILE.replace("\n#tls = ", "\ntls = ").parse().unwrap();
+    assert!(!SHOWN_FILE.contains("\ntls = "));
     for known in KEYS {
         assert!(document[known.section].get(known.key).is_some(), "{}.{} is missing", known.section, known.key);
     }

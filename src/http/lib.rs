@@ -19,12 +19,12 @@
 #![forbid(unsafe_code)]
 #![cfg_attr(not(feature = "console"), allow(dead_code, reason = "only pages read all of the history and the logins"))]
 
-mod access;
 mod connections;
 #[cfg(feature = "console")]
 mod console;
 mod error;
 mod faults;
+mod gate;
 mod health;
 mod history;
 mod lag;
@@ -59,7 +59,7 @@ use klamm_storage as storage;
 #[cfg(feature = "console")]
 use klamm_tools as tools;
 
-use crate::config::AdminConfig;
+use crate::config::BrokerConfig;
 use crate::kraft::controller::{Controller, QuorumState};
 use crate::kraft::membership::BrokerState;
 use crate::partition::Maintenance;
@@ -70,7 +70,6 @@ use crate::server::Server;
 use crate::server::api::Handlers;
 #[cfg(feature = "console")]
 use crate::tools::schema::{self, Registry, RegistryConfig};
-use access::{Access, guard, only_operators};
 use axum::Router;
 use axum::extract::Request;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
@@ -81,6 +80,7 @@ use axum::routing::{get, post};
 use connections::Peer;
 #[cfg(feature = "console")]
 use console::Searches;
+use gate::{Door, Gate, guard, only_operators};
 use history::History;
 use listener::LimitedListener;
 use parking_lot::Mutex;
@@ -172,7 +172,7 @@ struct AdminState {
     running: OnceLock<Arc<RunningBroker>>,
     /// Cancelled when the broker begins to stop.
     stop: CancellationToken,
-    access: Access,
+    gate: Gate,
     scrapes: Arc<Semaphore>,
 }
 
@@ -186,23 +186,23 @@ pub struct Admin {
 }
 
 impl Admin {
-    /// Serves requests on `listener`, with TLS if `security` is set. Until [`Admin::open`] is called, responses state that the broker
-    /// is starting. `stop` is cancelled when the broker begins to stop.
+    /// Serves requests on `listener`. Until [`Admin::open`] is called, responses state that the broker is starting. `security` has the
+    /// settings of each listener in `config`, and then those of the console if it has TLS. `stop` is cancelled when the broker begins to
+    /// stop.
     ///
     /// # Errors
     /// The process is out of threads or file descriptors.
     pub fn serve(
         listener: TcpListener,
-        config: AdminConfig,
-        security: Option<Arc<ListenerSecurity>>,
+        config: &BrokerConfig,
+        security: &[Arc<ListenerSecurity>],
         stop: CancellationToken,
     ) -> io::Result<Admin> {
         let (address, end) = (listener.local_addr()?, CancellationToken::new());
-        let access = Access::new(config, address.ip());
         let state = Arc::new(AdminState {
             running: OnceLock::new(),
             stop,
-            access,
+            gate: Gate::new(Door::Console, address.ip(), config, security),
             scrapes: Arc::new(Semaphore::new(SCRAPES_MAX)),
         });
         let router = Router::new()
@@ -224,8 +224,9 @@ impl Admin {
         let thread = runtime::start_side_thread("admin", thread_end.clone())?;
         let (_entered, thread_end) = (thread.enter(), thread_end.drop_guard());
         let listener = TcpListener::from_std(listener)?;
-        let served = axum::serve(LimitedListener::new(listener, security, connections::CONNECTIONS_MAX), router)
-            .with_graceful_shutdown(end.clone().cancelled_owned());
+        let tls = security.get(config.listeners.len()).cloned();
+        let listener = LimitedListener::new(listener, tls, &state.gate, connections::CONNECTIONS_MAX);
+        let served = axum::serve(listener, router).with_graceful_shutdown(end.clone().cancelled_owned());
         let served = tokio::spawn(served.into_future());
         Ok(Admin { address, state, served, end: end.drop_guard(), _thread: thread_end })
     }

@@ -1,6 +1,7 @@
 //! Accepts connections to the console, metrics and health checks. Their number is limited, to leave file descriptors for Kafka clients.
 
 use super::connections::{Connections, Peer};
+use super::gate::Gate;
 use crate::runtime::logging::debug;
 use crate::security::{ListenerSecurity, Tls};
 use axum::extract::connect_info::Connected;
@@ -43,9 +44,11 @@ pub(super) struct LimitedListener {
 }
 
 impl LimitedListener {
+    /// If `gate` takes certificates, each client of TLS can present one, which its [`Peer`] then has.
     pub(super) fn new(
         listener: TcpListener,
         security: Option<Arc<ListenerSecurity>>,
+        gate: &Gate,
         count_max: usize,
     ) -> LimitedListener {
         LimitedListener {
@@ -54,14 +57,9 @@ impl LimitedListener {
             count_max,
             connections: Connections::default(),
             security,
-            server_config: Tls::server,
+            server_config: if gate.takes_certificates() { Tls::server_asking_for_certificate } else { Tls::server },
             handshakes: JoinSet::new(),
         }
-    }
-
-    /// Lets each client of TLS present a certificate, which its [`Peer`] then has.
-    pub(super) fn asking_for_certificates(self) -> LimitedListener {
-        LimitedListener { server_config: Tls::server_asking_for_certificate, ..self }
     }
 
     fn tls(&self) -> Option<&Tls> {

@@ -1,7 +1,7 @@
 //! `POST /api/v1/dev/reset`: deletes all data of a test broker, for scripts and test suites.
 //!
 //! Invariant: a page of another site cannot send this request. Browsers only send `X-Requested-By` across sites after a CORS preflight,
-//! which the broker does not grant. The [access rules](super::access) of the console apply as well.
+//! which the broker does not grant. The [gate](super::gate) of the console applies as well.
 
 use super::State;
 use crate::runtime::logging::info;

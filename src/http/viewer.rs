@@ -1,28 +1,67 @@
-//! The person or program that uses the console, and their permissions.
+//! The person or program that uses the console or the registry, and their permissions.
 
-use crate::security::{Authorizer, Operation, Principal, Resource};
+use crate::metadata::{ClusterImage, ScramCredential, ScramMechanism};
+use crate::security::{Authorizer, ListenerSecurity, Operation, Principal, Resource};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+use tokio_rustls::rustls::pki_types::CertificateDer;
 
 /// How a viewer got access.
 #[derive(Clone, Debug)]
 pub(super) enum Login {
-    /// From this machine, or with the console's password. ACLs do not apply.
+    /// With the console's password, or where everybody has all rights. ACLs do not apply.
     Operator,
     /// As one of `[admin] users`. ACLs do not apply.
     NamedOperator(Principal),
-    /// As any other SCRAM user, with `[admin] acls`.
+    /// As the principal that the viewer would be at a Kafka listener, which may be the anonymous one.
     User(Principal),
 }
 
-/// The sender of a request to the console.
+/// What a login depends on, so that a long response can end with it.
+#[derive(Clone, Debug)]
+pub(super) enum Credential {
+    /// Nothing that can change while the broker runs.
+    Lasting,
+    /// A user's SCRAM credentials at the time of the login. A user of PLAIN may have none.
+    Password(String, BTreeMap<ScramMechanism, ScramCredential>),
+    /// A token that expires at this time.
+    Token(Instant),
+    /// A chain of certificates, and the listener that trusts it.
+    Certificate(Arc<ListenerSecurity>, Arc<[CertificateDer<'static>]>),
+}
+
+impl Credential {
+    /// The credential of a user whose password was checked against `image`.
+    pub(super) fn password(image: &ClusterImage, user: &str) -> Credential {
+        Credential::Password(user.into(), image.scram_users.get(user).cloned().unwrap_or_default())
+    }
+
+    /// Whether the same login would still succeed.
+    pub(super) fn is_valid(&self, image: &ClusterImage) -> bool {
+        match self {
+            Credential::Lasting => true,
+            Credential::Password(user, used) => {
+                let current = |mechanism| image.scram_users.get(user)?.get(mechanism);
+                used.iter().all(|(mechanism, credential)| current(mechanism) == Some(credential))
+            }
+            Credential::Token(end) => Instant::now() < *end,
+            Credential::Certificate(listener, chain) => listener.tls.iter().any(|tls| tls.verify(chain).is_some()),
+        }
+    }
+}
+
+/// The sender of a request to the console or the registry.
 #[derive(Clone, Debug)]
 pub(super) struct Viewer {
     pub(super) login: Login,
+    pub(super) credential: Credential,
     pub(super) peer: SocketAddr,
 }
 
 impl Viewer {
-    /// The name of the SCRAM user, if the viewer logged in as one.
+    /// The name of the viewer's principal; `None` for an operator without one.
     pub(super) fn user(&self) -> Option<&str> {
         match &self.login {
             Login::Operator => None,

@@ -16,6 +16,7 @@ mod crash;
 mod differential;
 mod disk;
 mod documents;
+mod gate;
 mod image;
 mod limits;
 mod mirror;

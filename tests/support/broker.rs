@@ -28,6 +28,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 pub const DATA: &str = "data";
 /// The settings of [`Broker::start`].
 pub const DEFAULT_SETTINGS: &[&str] = &["num.partitions=4", "group.initial.rebalance.delay.ms=0"];
+/// The address of a console, unless a test chooses another.
+pub const LOCAL_CONSOLE: &str = "127.0.0.1:0";
 const CONSOLE_VARIABLE: &str = "KLAMM_ADMIN_LISTEN";
 const LOG_BYTES_PRINTED: usize = 64 << 10;
 
@@ -146,6 +148,11 @@ impl Broker {
     /// Starts a process with these listeners, each given by its name, and this text as its configuration file. `address()` is that of the
     /// first listener.
     pub fn start_listening(directory: TempDir, listeners: &[&str], text: &str) -> Broker {
+        Broker::start_with_console_at(LOCAL_CONSOLE, directory, listeners, text)
+    }
+
+    /// The same with the console on this address.
+    pub fn start_with_console_at(console: &str, directory: TempDir, listeners: &[&str], text: &str) -> Broker {
         let file = directory.path().join("klamm.toml");
         std::fs::write(&file, text).expect("the configuration can be written");
         if three_nodes::replaces_broker() {
@@ -153,7 +160,7 @@ impl Broker {
         }
         let first = format!("{}://127.0.0.1:0", listeners[0]);
         let mut command = command_at(&first, &directory.path().join(DATA), &[]);
-        command.arg("--config").arg(file);
+        command.env(CONSOLE_VARIABLE, console).arg("--config").arg(file);
         for name in &listeners[1..] {
             command.args(["--listen", &format!("{name}://127.0.0.1:0")]);
         }
@@ -416,7 +423,7 @@ fn spawn(directory: &TempDir, command: &mut Command) -> Process {
 /// Moves the console to a free port, unless the command sets its variable. The default port may belong to any other process.
 fn avoid_default_console(command: &mut Command) {
     if command.get_envs().all(|(name, _)| name != CONSOLE_VARIABLE) {
-        command.env(CONSOLE_VARIABLE, "127.0.0.1:0");
+        command.env(CONSOLE_VARIABLE, LOCAL_CONSOLE);
     }
 }
 

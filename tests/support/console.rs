@@ -34,6 +34,11 @@ impl Console {
         Console { login: Some(format!("Basic {}", BASE64_STANDARD.encode(login))), ..self.clone() }
     }
 
+    /// The same console for the user of a bearer token.
+    pub fn with_token(&self, token: &str) -> Console {
+        Console { login: Some(format!("Bearer {token}")), ..self.clone() }
+    }
+
     /// The status and the text of a page.
     pub fn get(&self, path: &str) -> (u16, String) {
         self.send("GET", path, "text/html", "")

@@ -1,6 +1,6 @@
 //! A broker with authentication, and the credentials for its clients.
 
-use super::broker::Broker;
+use super::broker::{Broker, LOCAL_CONSOLE};
 use super::certificates::Authority;
 use super::cluster::three_nodes;
 use super::programs::shell::Shell;
@@ -20,6 +20,7 @@ pub const NOTHING_MORE: &str = "";
 pub struct Secured {
     pub broker: Broker,
     pub authority: Authority,
+    pub issuer: Issuer,
 }
 
 /// Signs OAuth tokens.
@@ -52,6 +53,11 @@ impl Issuer {
 impl Secured {
     /// Starts a broker with additional lines in the section `[kafka]`.
     pub fn start(more: &str) -> Secured {
+        Secured::listening(&["SASL_SSL", "SASL_PLAINTEXT", "PLAINTEXT", "SSL"], LOCAL_CONSOLE, more)
+    }
+
+    /// The same with only some of the listeners, and the console on this address.
+    pub fn listening(listeners: &[&str], console: &str, more: &str) -> Secured {
         let directory = tempfile::tempdir().expect("a temporary directory can be made");
         let path = directory.path();
         let (authority, foreign, issuer) = (Authority::new("authority"), Authority::new("stranger"), Issuer::new());
@@ -93,17 +99,25 @@ impl Secured {
             "#,
             path = path.display(),
         );
-        let listeners = ["SASL_SSL", "SASL_PLAINTEXT", "PLAINTEXT", "SSL"];
-        Secured { broker: Broker::start_listening(directory, &listeners, &text), authority }
+        Secured { broker: Broker::start_with_console_at(console, directory, listeners, &text), authority, issuer }
     }
 
     /// A shell whose commands log in as `alice`.
     pub fn shell_of_alice(&self) -> Shell {
-        let shell = Shell::new(&self.broker.address_of("SASL_PLAINTEXT"));
-        shell.output(
-            "klamm profile set default security.protocol=SASL_PLAINTEXT sasl.mechanism=SCRAM-SHA-512 sasl.username=alice \
-             sasl.password=alice-secret",
-        );
+        self.shell_of_alice_at("SASL_PLAINTEXT")
+    }
+
+    /// The same for this listener. Without SASL, the commands are anonymous.
+    pub fn shell_of_alice_at(&self, listener: &str) -> Shell {
+        let shell = Shell::new(&self.broker.address_of(listener));
+        let mut profile = format!("klamm profile set default security.protocol={listener}");
+        if listener.starts_with("SASL") {
+            profile += " sasl.mechanism=SCRAM-SHA-512 sasl.username=alice sasl.password=alice-secret";
+        }
+        if listener.ends_with("SSL") {
+            profile += &format!(" ssl.ca.location={}", self.file("authority.pem").display());
+        }
+        shell.output(&profile);
         shell
     }
 

@@ -21,13 +21,13 @@ pub struct AdminConfig {
     pub shows_records: bool,
     /// Whether users of the console can make changes.
     pub may_write: bool,
-    /// The console's password. `None`: the console works only on a loopback address, unless there are `users`.
+    /// The console's own password.
     pub password: Option<Password>,
     /// The SCRAM users who can log in to the console.
     pub users: Vec<String>,
-    /// Whether all other SCRAM users can log in too, with the permissions of their ACLs.
+    /// Whether all other Kafka users can log in too, with the permissions of their ACLs.
     pub applies_acls: bool,
-    /// Whether a console without logins also works on other addresses than the loopback.
+    /// Whether a console without logins of its own admits everybody, on any address.
     pub is_open: bool,
     /// The parts of records that the console does not show.
     pub masks: Vec<Mask>,
@@ -40,6 +40,16 @@ pub struct AdminConfig {
 }
 
 impl AdminConfig {
+    /// Whether `password`, `users` or `acls` is set.
+    pub fn has_logins(&self) -> bool {
+        self.password.is_some() || self.admits_kafka_users()
+    }
+
+    /// Whether the console takes the passwords of Kafka users on any address.
+    pub(crate) fn admits_kafka_users(&self) -> bool {
+        self.applies_acls || !self.users.is_empty()
+    }
+
     /// A key that is set and only affects the pages of the console.
     pub fn key_only_for_console(&self) -> Option<&'static str> {
         let keys = [("mask", !self.masks.is_empty()), ("schema_registry", self.schema_registry.is_some())];

@@ -112,6 +112,11 @@ impl BrokerConfig {
         for_clients.clone().all(|name| name != listener) || is_for_brokers && for_clients.any(|name| name != listener)
     }
 
+    /// Whether people and applications use this listener. A node that is only a controller has no other kind.
+    pub fn is_for_clients(&self, listener: &Listener) -> bool {
+        self.listeners.iter().all(|one| one.is_for_controllers) || !self.is_only_for_nodes(&listener.name)
+    }
+
     /// The directory of the metadata log.
     pub fn metadata_folder(&self) -> PathBuf {
         self.metadata_dir.as_ref().unwrap_or(&self.data_dir).join(METADATA_FOLDER)

@@ -39,7 +39,7 @@ impl BrokerConfig {
     pub fn admin_address(environment: &Environment, path: Option<&Path>) -> Result<(Option<HostPort>, bool), Error> {
         let mut native = path.map_or_else(|| Ok(File::default()), read).map_err(first)?.native;
         environment.set_native(&mut native)?;
-        Ok((native.admin.listen, native.admin_speaks_tls))
+        Ok((native.admin.listen, native.admin_speaks_tls == Some(true)))
     }
 
     /// Checks a file on its own, without environment variables and flags.

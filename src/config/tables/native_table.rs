@@ -35,7 +35,8 @@ pub(crate) struct Native {
     pub(crate) sync: SyncMode,
     pub(crate) fast_failover: bool,
     pub(crate) first_users: Option<PathBuf>,
-    pub(crate) admin_speaks_tls: bool,
+    /// `None`: nobody has chosen.
+    pub(crate) admin_speaks_tls: Option<bool>,
     pub(crate) start_topics: Vec<StartTopic>,
     pub(crate) mirrors: Vec<MirrorConfig>,
     pub(crate) tier: TierConfig,
@@ -76,7 +77,7 @@ impl Default for Native {
             sync: SyncMode::default(),
             fast_failover: true,
             first_users: None,
-            admin_speaks_tls: false,
+            admin_speaks_tls: None,
             start_topics: Vec::new(),
             mirrors: Vec::new(),
             tier: TierConfig::default(),
@@ -135,7 +136,7 @@ impl Native {
             ("registry", "listen") => {
                 self.admin.registry_listen = if text.is_empty() { None } else { Some(HostPort::parse(text)?) };
             }
-            ("admin", "tls") => self.admin_speaks_tls = text == "true",
+            ("admin", "tls") => self.admin_speaks_tls = Some(text == "true"),
             ("admin", "partition_metrics") => {
                 self.admin.partition_metrics = match text {
                     "always" => PartitionMetrics::Always,

@@ -153,3 +153,30 @@ fn plain_without_users_causes_a_warning() {
     assert!(warning.contains("plain.sasl.jaas.config=[hidden]: clients cannot log in with PLAIN"), "{warning}");
     assert_eq!(warnings(" user_a=b"), "");
 }
+
+#[test]
+fn a_door_that_would_take_the_logins_of_tls_listeners_over_http_needs_a_choice() {
+    let refusal = |listeners: &str, more: &str| {
+        let kafka = "'ssl.keystore.location' = '/a.p12'\n'sasl.enabled.mechanisms' = 'SCRAM-SHA-256'";
+        from_file(&format!("[kafka]\nlisteners = '{listeners}'\n{kafka}\n{more}")).err()
+    };
+    let (registry, console) = ("[registry]\nlisten = ':8081'\n[admin]", "[admin]\nlisten = ':9644'");
+    for (listeners, more, door) in [
+        ("SASL_SSL://:9093", registry.to_owned(), Some("schema registry on :8081")),
+        ("SASL_SSL://:9093,PLAINTEXT://127.0.0.1:9092", registry.to_owned(), Some("schema registry")),
+        ("SASL_SSL://:9093", format!("{console}\nacls = true"), Some("console on :9644")),
+        ("SSL://:9093", format!("{console}\nusers = 'ada'"), Some("console")),
+        ("SASL_SSL://:9093", format!("{console}\npassword = 'sesame'"), None),
+        ("SASL_SSL://:9093", "[registry]\nlisten = 'localhost:8081'\n[admin]\nacls = true".to_owned(), None),
+        ("SASL_SSL://:9093,SASL_PLAINTEXT://:9092", registry.to_owned(), None),
+        ("SSL://:9093", registry.to_owned(), None),
+    ] {
+        match (refusal(listeners, &more), door) {
+            (Some(error), Some(door)) => assert!(error.contains(door) && error.contains("tls = true"), "{error}"),
+            (error, door) => assert_eq!(error.as_deref(), door, "{listeners} {more}"),
+        }
+        for choice in [true, false] {
+            assert_eq!(refusal(listeners, &format!("{more}\ntls = {choice}")), None);
+        }
+    }
+}

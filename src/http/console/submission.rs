@@ -35,7 +35,7 @@ impl FromRequest<Arc<AdminState>> for Submission {
         if !request.services().config.admin.may_write {
             return Err(HttpError::forbidden(READ_ONLY));
         }
-        if !bool::from(state.access.token(&request.viewer).as_bytes().ct_eq(fields.get("token").as_bytes())) {
+        if !bool::from(state.gate.token(&request.viewer).as_bytes().ct_eq(fields.get("token").as_bytes())) {
             return Err(HttpError::forbidden(
                 "This form was loaded before the broker restarted. Go back, reload the page and submit the form again.",
             ));

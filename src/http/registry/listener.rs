@@ -2,10 +2,11 @@
 //!
 //! Invariant: no web page can change the registry through a browser.
 
-use super::logins::Logins;
+use super::sender::Sender;
 use super::{Registry, with_status};
 use crate::config::BrokerConfig;
 use crate::connections::{self, Peer};
+use crate::gate::{Door, Gate};
 use crate::listener::LimitedListener;
 use crate::security::ListenerSecurity;
 use crate::server::api::Services;
@@ -38,7 +39,7 @@ pub struct RegistryListener {
 
 struct Shared {
     registry: OnceLock<Arc<Registry>>,
-    logins: Logins,
+    gate: Gate,
 }
 
 impl RegistryListener {
@@ -53,10 +54,10 @@ impl RegistryListener {
         security: &[Arc<ListenerSecurity>],
     ) -> io::Result<RegistryListener> {
         let (address, end) = (listener.local_addr()?, CancellationToken::new());
-        let logins = Logins::new(config, security, address.ip());
-        let listener = LimitedListener::new(listener, security.get(config.listeners.len()).cloned(), CONNECTIONS_MAX);
-        let listener = if logins.takes_certificates() { listener.asking_for_certificates() } else { listener };
-        let shared = Arc::new(Shared { registry: OnceLock::new(), logins });
+        let gate = Gate::new(Door::Registry, address.ip(), config, security);
+        let tls = security.get(config.listeners.len()).cloned();
+        let listener = LimitedListener::new(listener, tls, &gate, CONNECTIONS_MAX);
+        let shared = Arc::new(Shared { registry: OnceLock::new(), gate });
         let router = Router::new().fallback(respond).layer(from_fn(connections::track)).with_state(shared.clone());
         let served = axum::serve(listener, router.into_make_service_with_connect_info::<Peer>());
         let served = tokio::spawn(served.with_graceful_shutdown(end.clone().cancelled_owned()).into_future());
@@ -102,7 +103,13 @@ impl Shared {
         if method != Method::GET && head.headers.contains_key(ORIGIN) {
             return Err(Error::Forbidden("A web page cannot change the registry. Send no header Origin".into()));
         }
-        let sender = self.logins.check(&head.headers, peer, registry.services.image()).await?;
+        let image = registry.services.image();
+        let viewer = self.gate.admit(&head.headers, peer, Some(image.clone())).await;
+        let viewer = viewer.map_err(|error| Error::Unauthorized(error.message.trim_end_matches('.').into()))?;
+        let mut sender = Sender::from(viewer);
+        if method != Method::GET && sender.only_looks(&registry.services) {
+            sender.kafka_user = self.gate.kafka_principal(&head.headers, peer, image).await;
+        }
         let too_large = |_| Error::TooLarge(format!("the request is incomplete, or exceeds {BODY_BYTES_MAX} bytes"));
         let body = String::from_utf8(to_bytes(body, BODY_BYTES_MAX).await.map_err(too_large)?.into());
         let body = body.map_err(|_| Error::BadRequest("it is not UTF-8".into()))?;

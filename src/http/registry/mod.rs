@@ -7,7 +7,6 @@
 //! * there is no background work, so the first request or scrape reads the topic.
 
 mod listener;
-mod logins;
 mod reading;
 mod sender;
 mod writing;

@@ -1,11 +1,11 @@
 //! The permissions of a registry client, and the commands that grant the missing ones.
 //!
-//! Invariant: the logins of a read-only console delete and configure nothing, unless the ACLs of the same user allow it.
+//! Invariant: the operators of a read-only console change only what they could change as Kafka clients.
 
 use crate::security::{Operation, Principal, Resource};
 use crate::server::api::Services;
 use crate::types::text::quoted;
-use crate::viewer::{Login, Viewer};
+use crate::viewer::{Credential, Login, Viewer};
 use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
 use klamm_registry::{Error, Right};
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 #[derive(Clone)]
 pub(crate) struct Sender {
     pub(super) viewer: Viewer,
-    /// Set if a login of the console is also valid at a Kafka listener with ACLs.
+    /// The principal that an operator who [only looks](Sender::only_looks) would be at a Kafka listener.
     pub(super) kafka_user: Option<Principal>,
 }
 
@@ -26,25 +26,36 @@ impl From<Viewer> for Sender {
 impl Sender {
     /// One whose ACLs decide.
     pub(super) fn user(principal: Principal, peer: SocketAddr) -> Sender {
-        Viewer { login: Login::User(principal), peer }.into()
+        Viewer { login: Login::User(principal), credential: Credential::Lasting, peer }.into()
+    }
+
+    /// Whether this is an operator of a read-only console.
+    pub(super) fn only_looks(&self, services: &Services) -> bool {
+        !self.viewer.is_limited() && !services.config.admin.may_write
     }
 
     pub(super) fn allows(&self, services: &Services, right: Right, topic: &str) -> bool {
         let (operation, resource) = (operation(right).0, Resource::Topic(topic));
-        if right != Right::Alter || self.viewer.is_limited() || services.config.admin.may_write {
+        if right == Right::Describe || !self.only_looks(services) {
             return self.viewer.allows(&services.authorizer, operation, resource);
         }
         let host = self.viewer.peer.ip().to_canonical();
-        self.kafka_user.as_ref().is_some_and(|user| services.authorizer.allows(user, host, operation, resource))
+        self.changes_as(right).is_some_and(|user| services.authorizer.allows(user, host, operation, resource))
+    }
+
+    /// The principal whose ACLs decide a change by an operator who only looks. Where there are no Kafka logins, serializers have no
+    /// other login than the console's, so it still registers.
+    fn changes_as(&self, right: Right) -> Option<&Principal> {
+        self.kafka_user.as_ref().filter(|user| right == Right::Write || **user != Principal::anonymous())
     }
 
     /// Adds the remedy to an error about a missing right.
     pub(super) fn explain(&self, error: Error) -> Error {
         let Error::Denied(right, topic) = &error else { return error };
-        if !self.viewer.is_limited() && self.kafka_user.is_none() {
+        if !self.viewer.is_limited() && self.changes_as(*right).is_none() {
             return Error::Forbidden(
-                "The logins of a read-only console cannot delete, configure or import. Log in as a Kafka user, or set \
-                 write = true under [admin]"
+                "The logins of a read-only console cannot make this change. Log in as a Kafka user, or set write = true \
+                 under [admin]"
                     .into(),
             );
         }
@@ -52,7 +63,7 @@ impl Sender {
         if topic == "*" || (topic == SCHEMAS_TOPIC && *right == Right::Write) {
             return error;
         }
-        let principal = self.viewer.principal();
+        let principal = self.kafka_user.clone().unwrap_or_else(|| self.viewer.principal());
         let user = match principal.name() {
             name if name.contains(':') => option("user", &principal.to_string()),
             name => option("user", name),

@@ -7,7 +7,7 @@ pub mod findings;
 mod guards;
 mod json;
 mod other_brokers;
-mod permissions;
+pub mod permissions;
 mod queues;
 mod records;
 mod secured_cluster;

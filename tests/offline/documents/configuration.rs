@@ -275,7 +275,7 @@ fn example_keys() -> Vec<ExampleKey> {
             let parts = whole.strip_suffix(").").and_then(|rest| rest.rsplit_once(" (Kafka: "));
             keys.push(ExampleKey {
                 section,
-                name,
+                name: name.trim_start_matches('#'),
                 default: default.trim_matches('"'),
                 kafka_name: parts.map(|(_, kafka_name)| kafka_name.to_owned()),
                 description: parts.map_or_else(|| whole.clone(), |(sentence, _)| format!("{sentence}.")),

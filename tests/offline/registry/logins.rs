@@ -46,15 +46,16 @@ fn the_logins_of_the_console_and_the_acls_of_topics_apply() {
 }
 
 #[test]
-fn the_logins_of_a_console_delete_and_configure_only_with_write_or_with_acls() {
+fn the_logins_of_a_console_make_changes_only_with_write_or_with_acls() {
     for may_write in [false, true] {
         let (_secured, registry, shell) =
             secured(&format!("password = 'sesame'\nusers = 'ann,alice'\nwrite = {may_write}"));
         shell.output("echo secret | klamm user set ann");
-        for (login, may_delete) in [("any:sesame", may_write), ("ann:secret", may_write), ("alice:alice-secret", true)]
+        for (login, may_change) in [("any:sesame", may_write), ("ann:secret", may_write), ("alice:alice-secret", true)]
         {
             let user = registry.log_in(login);
-            assert!(user.register("s", labelled(login))["id"].is_number());
+            assert!(registry.log_in("alice:alice-secret").register("s", labelled(login))["id"].is_number());
+            assert_eq!(user.register("s", labelled(0))["id"].is_number(), may_change, "{login}");
             assert_eq!(user.get("/subjects"), json!(["s"]));
             for (method, path, body) in [
                 ("PUT", "/config", r#"{"compatibility": "NONE"}"#),
@@ -63,7 +64,7 @@ fn the_logins_of_a_console_delete_and_configure_only_with_write_or_with_acls() {
             ] {
                 let response = user.send(method, path, body);
                 let code = response["error_code"].as_u64();
-                assert_eq!(code, (!may_delete).then_some(40301), "{login} {path}: {response}");
+                assert_eq!(code, (!may_change).then_some(40301), "{login} {path}: {response}");
             }
         }
         assert_eq!(registry.log_in("carol:carol-secret").get("/subjects"), json!([]));
@@ -93,6 +94,14 @@ fn the_command_in_a_refusal_grants_just_what_a_kafka_user_lacks() {
         assert_eq!(wrong.get("/subjects")["error_code"], 401);
     }
     assert!(secured.broker.log().contains("login at the schema registry failed"));
+}
+
+#[test]
+fn without_kafka_logins_the_password_of_a_read_only_console_registers_but_does_not_delete() {
+    let (_broker, registry, _) = start(Node::new(1).env("KLAMM_ADMIN_PASSWORD", "sesame"));
+    let serializer = registry.log_in("any:sesame");
+    assert_eq!(serializer.register("s", labelled(1))["id"], 1);
+    assert_eq!(serializer.send("DELETE", "/subjects/s", "")["error_code"], 40301);
 }
 
 #[test]

@@ -108,12 +108,12 @@ impl Sasl {
         })
     }
 
-    /// The user of a bearer token.
+    /// The user of a bearer token, and how long the token is still valid.
     ///
     /// # Errors
     /// OAUTHBEARER would refuse the token.
-    pub async fn token_user(&self, token: &str) -> Result<String, LoginError> {
-        oauth_bearer::verify(token, self).await.map(|(user, _)| user)
+    pub async fn token_user(&self, token: &str) -> Result<(String, Option<Duration>), LoginError> {
+        oauth_bearer::verify(token, self).await
     }
 
     /// The names of the enabled mechanisms.

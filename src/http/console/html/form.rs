@@ -24,7 +24,7 @@ impl<'a> Form<'a> {
     pub(in crate::console) fn post(&self, action: &str, fields: Markup) -> Markup {
         html! {
             form.fields method="post" action=(action) data-form=(self.id) {
-                input type="hidden" name="token" value=(self.request.state.access.token(&self.request.viewer));
+                input type="hidden" name="token" value=(self.request.state.gate.token(&self.request.viewer));
                 input type="hidden" name="form" value=(self.id);
                 (fields)
                 (self.error())

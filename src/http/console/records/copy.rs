@@ -1,6 +1,7 @@
 //! Copies all records that match a search to another topic.
 
 use super::list;
+use super::permit::Permit;
 use super::query::whole_search;
 use super::read::each_record;
 use super::record::{Detail, Record};
@@ -79,9 +80,10 @@ fn start(submission: &Submission, topic: &str, query: &Fields) -> Result<Respons
         sent: 0,
         failure: None,
     };
-    Stream { slot, search: Search { limit, ..search }, content_type: HTML, start }.respond(move |event| {
+    let permit = Permit::new(request, topic);
+    Stream { slot, permit, search: Search { limit, ..search }, content_type: HTML, start }.respond(move |event| {
         let text = copying.handle(event).into_string();
-        Ok(if matches!(event, SearchEvent::Ended { .. }) { text + &end } else { text })
+        Ok(if event.is_last() { text + &end } else { text })
     })
 }
 
@@ -108,6 +110,10 @@ impl Copying {
             SearchEvent::Idle => html! {},
             SearchEvent::Unreadable(unreadable) => html! { p.problem role="status" { (unreadable) } },
             SearchEvent::Progress(_) => html! { p.progress role="status" { (counted(self.sent, "record")) " copied" } },
+            SearchEvent::Refused(cause) => html! {
+                p.end role="status" { (counted(self.sent, "record")) " copied." }
+                p.problem { (cause) " Later records were not copied." }
+            },
             SearchEvent::Ended { next_start, .. } => html! {
                 p.end role="status" {
                     (counted(self.sent, "record")) " copied" @if next_start.is_some() && self.failure.is_none() { "; there are more" } ". "

@@ -3,6 +3,7 @@
 //! Invariant: a download that is incomplete breaks off, so that the client reports a failure.
 
 use super::columns::{self, Cell};
+use super::permit::Permit;
 use super::query::whole_search;
 use super::record::{Detail, Record};
 use super::search::SearchEvent;
@@ -49,12 +50,14 @@ fn respond(request: &PageRequest, topic: String) -> Result<Response, HttpError> 
     };
     let file = [(CONTENT_DISPOSITION, format!("attachment; filename=\"{topic}.{format}\""))];
     let mut chunk = String::new();
-    let response = Stream { slot, search, content_type, start }.respond(move |event| match event {
+    let permit = Permit::new(request, &topic);
+    let response = Stream { slot, permit, search, content_type, start }.respond(move |event| match event {
         SearchEvent::Found(record) => {
             chunk += &line(record, &topic);
             Ok(if chunk.len() < CHUNK_BYTES { String::new() } else { std::mem::take(&mut chunk) })
         }
         SearchEvent::Unreadable(unreadable) => Err(io::Error::other(unreadable.to_string())),
+        SearchEvent::Refused(cause) => Err(io::Error::other(cause.clone())),
         SearchEvent::Ended { next_start: Some(_), .. } => Err(io::ErrorKind::TimedOut.into()),
         SearchEvent::Progress(_) | SearchEvent::Idle | SearchEvent::Ended { .. } => Ok(std::mem::take(&mut chunk)),
     });

@@ -1,6 +1,7 @@
 //! The page that browses, searches and tails the records of a topic.
 
 use super::columns;
+use super::permit::Permit;
 use super::presenter::Presenter;
 use super::query::{RECORDS_DEFAULT, continue_at, missing_partitions, page_search};
 use super::read::with_record;
@@ -59,6 +60,7 @@ pub(super) fn respond(request: &PageRequest, topic: &str) -> Result<Response, Ht
     let until = search.until.time.and_then(iso_time);
     let address = until.map_or_else(|| request.address.clone(), |until| request.address.with("until", &until));
     let name = topic.to_owned();
+    let permit = Permit::new(request, topic);
     let missing = missing_partitions(request, topic, &address.query, &search);
     if request.format == Format::Json {
         let errors = missing.map(|missing| format!(r#""errors":{},"#, json!([missing]))).unwrap_or_default();
@@ -68,7 +70,8 @@ pub(super) fn respond(request: &PageRequest, topic: &str) -> Result<Response, Ht
             json!(timeline),
             json!(offered_columns(&search))
         );
-        return Stream { slot, search, content_type: "application/json", start }.respond(json_events(name, address));
+        return Stream { slot, permit, search, content_type: "application/json", start }
+            .respond(json_events(name, address));
     }
     let content = html! {
         (search_form(request, topic, partitions))
@@ -82,11 +85,11 @@ pub(super) fn respond(request: &PageRequest, topic: &str) -> Result<Response, Ht
     let (start, end) = split_page(request, &topics::head(request, topic, "Records"), &content);
     let mut found = 0;
     let has_content = !search.presenter.hides_records;
-    let stream = Stream { slot, search, content_type: HTML, start };
+    let stream = Stream { slot, permit, search, content_type: HTML, start };
     let response = stream.respond(move |event| {
         found += usize::from(matches!(event, SearchEvent::Found(_)));
         let text = render_event(event, (&name, has_content), &address, found).into_string();
-        Ok(if matches!(event, SearchEvent::Ended { .. }) { text + &end } else { text })
+        Ok(if event.is_last() { text + &end } else { text })
     });
     Ok((status(request), response?).into_response())
 }
@@ -213,6 +216,7 @@ fn render_event(event: &SearchEvent, (topic, has_content): (&str, bool), address
             SearchEvent::Idle => "\n",
             SearchEvent::Unreadable(unreadable) => tr { td.error { (unreadable) } },
             SearchEvent::Progress(progress) => tr.progress { td { (searched(progress)) } },
+            SearchEvent::Refused(cause) => tr.end { td.error { span role="alert" { "Stopped: " (cause) } } },
             SearchEvent::Ended { progress, next_start, was_stopped, hints } => tr.end { td {
                 span role="status" {
                     @if *was_stopped { "Stopped: " }
@@ -256,6 +260,8 @@ fn json_events(topic: String, address: Address) -> impl FnMut(&SearchEvent) -> s
                 String::new()
             }
             SearchEvent::Progress(_) | SearchEvent::Idle => "\n".into(),
+            // As for a download, so that no program takes the records for complete.
+            SearchEvent::Refused(cause) => return Err(std::io::Error::other(cause.clone())),
             SearchEvent::Ended { progress, next_start, hints, .. } => {
                 let next =
                     next_start.as_ref().and_then(|start| continue_at(&address, start)).map(|next| next.to_string());

@@ -8,6 +8,7 @@ mod copy;
 mod download;
 mod list;
 mod outcomes;
+mod permit;
 mod presenter;
 mod query;
 mod read;

@@ -105,6 +105,14 @@ pub(super) enum SearchEvent {
         /// Why the conditions may not mean what the user wants.
         hints: Vec<String>,
     },
+    /// The search was broken off, because its viewer may no longer read the topic.
+    Refused(String),
+}
+
+impl SearchEvent {
+    pub(super) fn is_last(&self) -> bool {
+        matches!(self, SearchEvent::Ended { .. } | SearchEvent::Refused(_))
+    }
 }
 
 /// Receives the events of a search.

@@ -1,7 +1,10 @@
 //! Sends a response while its search runs.
 //!
-//! Invariant: a search runs on its own thread, which yields to the broker's threads.
+//! Invariants:
+//! * a search runs on its own thread, which yields to the broker's threads;
+//! * it ends when its viewer's right to read does.
 
+use super::permit::Permit;
 use super::search::{Disconnected, Search, SearchEvent};
 use super::searches::SearchSlot;
 use crate::console::html::layout::Head;
@@ -34,6 +37,7 @@ pub(super) fn split_page(request: &PageRequest, head: &Head, content: &Markup) -
 /// A search whose response has not begun.
 pub(super) struct Stream {
     pub(super) slot: SearchSlot,
+    pub(super) permit: Permit,
     pub(super) search: Search,
     pub(super) content_type: &'static str,
     /// The text before the first event.
@@ -46,15 +50,19 @@ impl Stream {
         self,
         mut render: impl FnMut(&SearchEvent) -> io::Result<String> + Send + 'static,
     ) -> Result<Response, HttpError> {
-        let Stream { slot, search, content_type, start } = self;
+        let Stream { slot, mut permit, search, content_type, start } = self;
         let (sender, mut chunks) = mpsc::channel::<io::Result<Bytes>>(CHUNKS_MAX);
         sender.try_send(Ok(start.into())).expect("the channel is still empty");
         let work = move || {
             lower_thread_priority();
-            let mut emit = |event: SearchEvent| match render(&event) {
+            let mut send = |event: SearchEvent| match render(&event) {
                 Ok(text) if text.is_empty() && !sender.is_closed() => Ok(()),
                 Ok(text) => sender.blocking_send(Ok(text.into())).map_err(|_| Disconnected),
                 Err(error) => sender.blocking_send(Err(error)).map_or(Err(Disconnected), |()| Err(Disconnected)),
+            };
+            let mut emit = |event: SearchEvent| match permit.check() {
+                Ok(()) => send(event),
+                Err(cause) => send(SearchEvent::Refused(cause)).and(Err(Disconnected)),
             };
             // If the browser has disconnected, nobody needs the result.
             let _ = search.run(slot.stop.clone(), &mut emit);

@@ -1,6 +1,5 @@
 //! What the pages of ACLs, users and quotas share: their tabs, and the check of the permission to change them.
 
-use crate::config::ADMIN;
 use crate::console::html::layout::{Head, Section};
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
@@ -21,9 +20,7 @@ pub(super) fn head(request: &PageRequest, current: &'static str) -> Head {
 /// Checks that the viewer would have this permission on the cluster as a Kafka client.
 pub(super) fn authorize_change(request: &PageRequest, operation: Operation) -> Result<(), HttpError> {
     let viewer = &request.viewer;
-    let listeners = &request.running.context.listener_security;
-    let mut for_clients = listeners.iter().filter(|listener| listener.name != ADMIN);
-    if viewer.user().is_none() && !for_clients.any(|listener| listener.is_open()) {
+    if viewer.user().is_none() && !request.state.gate.has_open_listener() {
         return Err(HttpError::forbidden(
             "To change ACLs, users and quotas, log in as a SCRAM user. Set users or acls under [admin] to allow that.",
         ));
