@@ -77,8 +77,9 @@ console:
   secretName: ""
   # Allows changes in the console.
   write: false
-  # Serves console, metrics and health over HTTPS, with the certificate in `tls`.
-  tls: false
+  # Serves console, metrics and health over HTTPS, with the certificate in `tls`. With `tls.enabled`, you must choose true or false if the
+  # registry or the console takes Kafka's passwords.
+  tls: null
 
 metrics:
   # For the Prometheus operator.

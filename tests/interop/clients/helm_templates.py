@@ -196,6 +196,21 @@ def the_service_leads_to_the_registry() -> None:
 
 
 @case
+def passwords_of_tls_listeners_go_over_http_only_by_choice() -> None:
+    secured: Object = {"auth": {"enabled": True}, "tls": {"enabled": True}}
+    doors: list[Object] = [
+        {"registry": {"enabled": True}},
+        {"config": "[admin]\nacls = true"},
+        {"extraEnv": [{"name": "KLAMM_ADMIN_USERS", "value": "ada"}]},
+    ]
+    for door in doors:
+        expect_refusal("console.tls=true", {**secured, **door})
+        nodes = render({**secured, **door, "console": {"tls": False}})["StatefulSet/klamm"]
+        assert {"name": "KLAMM_ADMIN_TLS", "value": "false"} in nodes["spec"]["template"]["spec"]["containers"][0]["env"]
+    render(secured)
+
+
+@case
 def the_notes_send_serializers_to_their_kafka_login() -> None:
     values = {"registry": {"enabled": True}, "auth": {"enabled": True}, "tls": {"enabled": True}, "console": {"tls": True}}
     with api_server() as options:

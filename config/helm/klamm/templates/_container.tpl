@@ -22,8 +22,8 @@
 {{- if (.Values.registry).enabled }}
 - { name: KLAMM_REGISTRY_LISTEN, value: ":8081" }
 {{- end }}
-{{- if .Values.console.tls }}
-- { name: KLAMM_ADMIN_TLS, value: "true" }
+{{- if kindIs "bool" .Values.console.tls }}
+- { name: KLAMM_ADMIN_TLS, value: {{ quote .Values.console.tls }} }
 {{- end }}
 {{- if include "klamm.hasFiles" . }}
 - { name: CLUSTER_NAME, value: {{ $name }} }

@@ -40,7 +40,7 @@ spec:
           {{- include "klamm.containerDefaults" . | nindent 10 }}
           env:
             - { name: KLAMM_ADMIN_LISTEN, value: "{{ $name }}-0.{{ $name }}-nodes.{{ .Release.Namespace }}.svc:9644" }
-            - { name: KLAMM_ADMIN_TLS, value: {{ quote .Values.console.tls }} }
+            - { name: KLAMM_ADMIN_TLS, value: {{ not (empty .Values.console.tls) | quote }} }
           command: [sh, -c, until klamm health; do sleep 1; done]
           resources:
             requests: { cpu: 10m, memory: 64Mi }

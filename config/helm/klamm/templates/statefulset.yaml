@@ -2,7 +2,7 @@
 {{- include "klamm.checkExistingCluster" . -}}
 {{- $name := include "klamm.name" . -}}
 {{- $selector := include "klamm.selector" . -}}
-{{- $scheme := .Values.console.tls | ternary ", scheme: HTTPS" "" -}}
+{{- $scheme := empty .Values.console.tls | ternary "" ", scheme: HTTPS" -}}
 {{- $annotations := deepCopy .Values.podAnnotations -}}
 {{- with .Values.config }}{{ $_ := set $annotations "checksum/config" (sha256sum .) }}{{ end -}}
 # Each node is a broker and a controller. Needs Kubernetes 1.28 or newer, for the label with the index of a pod.
