@@ -22,7 +22,7 @@ fn the_rendered_commands_serve_clients_and_found_only_one_cluster() {
 }
 
 #[test]
-#[ignore = "slow; `.ci/long system` runs it"]
+#[ignore = "slow; `.ci/long slow` runs it"]
 fn the_procedures_of_the_manual_keep_all_records() {
     run_cases(clusters_in_namespaces(), Some("slow"));
 }

@@ -24,13 +24,13 @@ fn ordinary_days_change_nothing_for_the_clients_of_three_nodes() {
 }
 
 #[test]
-#[ignore = "needs the program of an earlier release in KLAMM_TEST_BINARY"]
+#[ignore = "needs the previous release; `.ci/long upgrade` runs it"]
 fn an_upgrade_changes_nothing_for_the_clients_of_one_node() {
     upgrade(Site::single());
 }
 
 #[test]
-#[ignore = "needs the program of an earlier release in KLAMM_TEST_BINARY"]
+#[ignore = "needs the previous release; `.ci/long upgrade` runs it"]
 fn an_upgrade_changes_nothing_for_the_clients_of_three_nodes() {
     upgrade(Site::cluster());
 }
