@@ -1,6 +1,6 @@
 # Two images that can replace Apache Kafka's:
-#   for production: docker build -f config/docker/Dockerfile --target production -t klamm .
-#   for tests:      docker build -f config/docker/Dockerfile -t klamm:8.0.0 .
+#   for production: docker build -f config/docker/Dockerfile -t klamm .
+#   for tests:      docker build -f config/docker/Dockerfile --target test -t klamm:8.0.0 .
 FROM rust:1-slim-bookworm AS build
 WORKDIR /source
 COPY Cargo.toml Cargo.lock ./
@@ -61,3 +61,6 @@ RUN mkdir -p /opt/kafka && chown -R klamm /etc/kafka /var/lib/kafka && chmod 177
 # Test data need not survive a power failure, and a sync takes 20 ms in Docker on a laptop.
 ENV KLAMM_STORAGE_SYNC=background
 USER 1000
+
+# A build without --target makes the last stage.
+FROM production

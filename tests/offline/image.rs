@@ -59,6 +59,7 @@ fn only_the_image_for_tests_does_not_wait_for_the_disk() {
     let dockerfile = std::fs::read_to_string(dockerfile).unwrap();
     let (production, test) = dockerfile.split_once(" AS test\n").unwrap();
     assert!(!production.contains("KLAMM_STORAGE_SYNC"));
+    assert!(test.ends_with("\nFROM production\n"), "a build without --target makes the last stage");
     let root = image();
     let mut command = command(root.path(), &["/etc/kafka/docker/run"]);
     command.envs(test.lines().filter_map(|step| step.strip_prefix("ENV ")?.split_once('=')));
