@@ -250,7 +250,7 @@ async fn wait_until_complete(cluster: &Cluster, arguments: &Arguments, topics: &
         let awaited = match topics.iter().filter_map(|name| status.topics.get(name)).find(has_old_settings) {
             Some(topic) => format!("the settings of {} are not copied yet", topic.name),
             None if status.groups_age_ms.is_some_and(|age_ms| is_after(age_ms, since)) => return None,
-            None => "the offsets of groups are not copied yet".to_owned(),
+            None => "the offsets or settings of groups are not copied yet".to_owned(),
         };
         Some(with_problems(awaited, status))
     })

@@ -28,7 +28,7 @@ pub use records::BatchRead;
 pub use records::fetch_request;
 pub use share_groups::ShareStatuses;
 pub use sizes::ReportResponse;
-pub use topic_settings::{SettingChanges, TopicSetting};
+pub use topic_settings::{GroupSetting, SettingChanges, TopicSetting};
 pub use transactions::{OPEN_STATES, Transaction};
 
 use super::router::retry;

@@ -7,7 +7,8 @@ use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{
-    AlterConfigsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest, alter_configs_request,
+    AlterConfigsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
+    alter_configs_request,
 };
 use klamm_protocol::metadata::MirrorNotes;
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ const BROKER: i8 = 4;
 const GROUP: i8 = 32;
 /// `DescribeConfigsResponse.ConfigSource`.
 const TOPIC_OVERRIDE: i8 = 1;
+const GROUP_OVERRIDE: i8 = 8;
 /// `AlterConfigOp.OpType`.
 const SET: i8 = 0;
 const DELETE: i8 = 1;
@@ -35,7 +37,55 @@ pub struct TopicSetting {
     pub is_override: bool,
 }
 
+/// A setting of a group.
+#[derive(Clone, Debug)]
+pub struct GroupSetting {
+    pub name: String,
+    pub value: Option<String>,
+    /// Whether the group sets it. Otherwise the value is the broker's.
+    pub is_override: bool,
+}
+
 impl Admin {
+    /// The groups that have settings of their own. They need not exist.
+    pub async fn configured_groups(&self) -> Result<Vec<String>, Error> {
+        let request = ListConfigResourcesRequest::default().with_resource_types(vec![GROUP]);
+        // Version 0 lists no groups.
+        let response = self.router.ask_in_version(Destination::AnyBroker, 1, request).await?;
+        check(response.error_code, None, "could not list the groups with settings")?;
+        Ok(response.config_resources.iter().map(|group| group.resource_name.to_string()).collect())
+    }
+
+    /// The settings of a group.
+    pub async fn group_settings(&self, group: &str) -> Result<Vec<GroupSetting>, Error> {
+        let resource = DescribeConfigsResource::default()
+            .with_resource_type(GROUP)
+            .with_resource_name(text(group))
+            .with_configuration_keys(None);
+        let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+        let mut settings = Vec::new();
+        for result in self.ask(Destination::AnyBroker, |_| request).await?.results {
+            let what = format!("could not read the settings of group {group}, which needs DescribeConfigs on it");
+            check(result.error_code, result.error_message.as_deref(), what)?;
+            settings.extend(result.configs.into_iter().map(|setting| GroupSetting {
+                name: setting.name.to_string(),
+                value: setting.value.map(|value| value.to_string()),
+                is_override: setting.config_source == GROUP_OVERRIDE,
+            }));
+        }
+        Ok(settings)
+    }
+
+    /// Changes one setting of a group; `None` removes the override.
+    pub async fn alter_group_setting(&self, group: &str, name: &str, value: Option<String>) -> Result<(), Error> {
+        let resource = alteration(&(group.to_owned(), SettingChanges::from([(name.to_owned(), value)])));
+        let request =
+            IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_resource_type(GROUP)]);
+        let results = self.ask(Destination::Controller, |_| request).await?.responses;
+        let what = format!("could not change {name} of group {group}");
+        results.iter().try_for_each(|one| check(one.error_code, one.error_message.as_deref(), &what))
+    }
+
     /// A setting of a broker; `None` if it does not respond, or the user may not see it.
     pub async fn broker_setting(&self, broker: i32, name: &str) -> Option<String> {
         let resource = DescribeConfigsResource::default()

@@ -7,6 +7,7 @@ mod interruptions;
 mod logins;
 mod pair;
 mod promotion;
+mod queues;
 mod records;
 mod rounds;
 mod stops;

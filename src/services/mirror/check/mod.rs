@@ -2,6 +2,7 @@
 
 mod access;
 mod entries;
+mod share_groups;
 
 use super::batches::Batches;
 use super::problem::Problem;
@@ -138,7 +139,7 @@ impl Check {
                 partitions.keys().for_each(|(topic, _)| self.fail(topic, &problem));
             }
         }
-        self.read_groups(&cluster, config).await;
+        self.read_groups(&cluster, config, target).await;
         if image.coordinators.is_none() && !self.groups.is_empty() {
             self.problems
                 .extend(source_health::probe_coordinators(&cluster).await.err().map(|error| error.to_string()));
@@ -229,7 +230,7 @@ impl Check {
         Ok(())
     }
 
-    async fn read_groups(&mut self, cluster: &Cluster, config: &MirrorConfig) {
+    async fn read_groups(&mut self, cluster: &Cluster, config: &MirrorConfig, target: Target<'_>) {
         let admin = cluster.admin();
         for broker in cluster.brokers() {
             let listed = match admin.list_groups(broker).await {
@@ -241,7 +242,10 @@ impl Check {
             };
             let selected = listed.into_iter().filter(|group| config.groups.contains(group.id.as_str()));
             let (shared, others): (Vec<_>, Vec<_>) = selected.partition(|group| group.kind == Some(GroupKind::Share));
-            self.groups.extend(shared.iter().map(|group| group.id.to_string()));
+            for group in shared {
+                self.read_share_group(&admin, config, group.id.as_str(), target).await;
+                self.groups.push(group.id.to_string());
+            }
             let ids: Vec<_> = others.into_iter().map(|group| group.id).collect();
             for (id, offsets) in admin.commits_of_each(broker, &ids).await {
                 match offsets {

@@ -1,4 +1,4 @@
-//! Compares the groups that this broker coordinates with those of the source, and copies their offsets.
+//! Compares the groups that this broker coordinates with those of the source, and copies their offsets and settings.
 //!
 //! Invariants:
 //! * each copied offset lies within the committed records from the source. So a consumer skips none of them, whenever the topic is promoted;
@@ -7,6 +7,7 @@
 
 mod offsets;
 mod reading;
+pub(super) mod settings;
 
 use super::link::{ComparedGroups, Duty, Link, Source};
 use super::local::LocalTopic;
@@ -20,7 +21,7 @@ use crate::runtime::Watched;
 use crate::types::GroupId;
 use futures_util::future::join_all;
 use offsets::Comparison;
-use reading::SourceGroup;
+use reading::{ConfiguredGroups, SourceGroup};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 use std::sync::Arc;
@@ -55,13 +56,14 @@ type Histories = HashMap<GroupId, History>;
 /// Never returns.
 pub(super) async fn run(link: Arc<Link>) {
     let mut histories = Histories::new();
+    let mut configured = ConfiguredGroups::default();
     loop {
         link.pause(&link.needs_groups).await;
         let began = Instant::now();
         let coordinator_epochs = link.local.coordinator_epochs();
         let earlier = link.groups.current();
         let mut reports = Vec::from_iter(earlier.iter().flat_map(|all| &all.reports).map(GroupReport::outdated));
-        let result = Box::pin(compare_all(&link, &mut histories, &mut reports)).await;
+        let result = Box::pin(compare_all(&link, &mut configured, &mut histories, &mut reports)).await;
         let is_complete = result == Ok(true);
         link.record_result(Duty::Groups, result.map(drop));
         let compared = ComparedGroups { began, ended: Instant::now(), coordinator_epochs, is_complete, reports };
@@ -70,9 +72,18 @@ pub(super) async fn run(link: Arc<Link>) {
 }
 
 /// Handles as many groups as possible, and replaces the `reports`. Returns whether the round is complete, or its first error.
-async fn compare_all(link: &Link, histories: &mut Histories, reports: &mut Vec<GroupReport>) -> Result<bool, Error> {
+async fn compare_all(
+    link: &Link,
+    configured: &mut ConfiguredGroups,
+    histories: &mut Histories,
+    reports: &mut Vec<GroupReport>,
+) -> Result<bool, Error> {
     let Some(before) = link.reachable_source() else { return Ok(false) };
-    let (groups, mut result) = reading::read_all(link, &before, reports).await;
+    let (mut groups, mut result) = reading::read_all(link, &before, reports).await;
+    // Otherwise a group with offsets could pass for one without.
+    if result.is_ok() {
+        result = configured.add_to(&mut groups, link, &before).await;
+    }
     let Some(round) = Round::after_reading(link, &groups).await? else { return Ok(false) };
     result = source_health::check_coordinators(&round.source.image).and(result);
     let mut is_complete = round.source.image.has_coordinators_of(&before.image);
@@ -98,6 +109,14 @@ async fn compare_all(link: &Link, histories: &mut Histories, reports: &mut Vec<G
 }
 
 impl Round<'_> {
+    async fn copy(&self, group: &SourceGroup) -> Result<Comparison, Error> {
+        let mut compared = self.copy_offsets(group).await?;
+        if group.is_share_group {
+            self.copy_settings(group, &mut compared).await;
+        }
+        Ok(compared)
+    }
+
     /// `None` if the source does not respond.
     async fn after_reading<'a>(link: &'a Link, groups: &[SourceGroup]) -> Result<Option<Round<'a>>, Error> {
         let before = link.topics();

@@ -33,7 +33,7 @@ pub(super) struct Comparison {
     pub(super) moved: BTreeSet<String>,
     /// Why it would not continue where it is at the source.
     pub(super) behind: Option<String>,
-    /// A promotion must wait for one of its offsets.
+    /// A promotion must wait for one of its offsets or settings.
     pub(super) is_awaited: bool,
 }
 
@@ -46,7 +46,7 @@ struct Present {
 }
 
 impl Round<'_> {
-    pub(super) async fn copy(&self, group: &SourceGroup) -> Result<Comparison, Error> {
+    pub(super) async fn copy_offsets(&self, group: &SourceGroup) -> Result<Comparison, Error> {
         let image = self.link.local.membership.image();
         let notes = image.mirror(&self.link.config.name);
         let mut offsets = group.offsets.clone()?;

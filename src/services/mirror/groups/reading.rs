@@ -74,6 +74,49 @@ pub(super) async fn read_all(
     (groups, result)
 }
 
+/// Finds the groups that have only settings at the source, such as a queue whose workers have not started yet.
+#[derive(Default)]
+pub(super) struct ConfiguredGroups {
+    /// The source cannot list them, or not for the mirror's user. It may log each attempt, so only a promotion asks again.
+    is_refused: bool,
+}
+
+impl ConfiguredGroups {
+    /// Adds those that this broker coordinates here, as share groups without offsets.
+    pub(super) async fn add_to(
+        &mut self,
+        groups: &mut Vec<SourceGroup>,
+        link: &Link,
+        source: &Source,
+    ) -> Result<(), Error> {
+        let states = Vec::from_iter(link.topics().values().map(|local| local.mirrored.state));
+        if !states.iter().any(|state| state.is_copying())
+            || (self.is_refused && !states.contains(&MirrorState::Promoting))
+        {
+            return Ok(());
+        }
+        let listed = source.cluster.admin().configured_groups().await;
+        self.is_refused = listed.as_ref().is_err_and(|error| {
+            matches!(error, Error::Unsupported { .. })
+                || error.error_code() == Some(ErrorCode::ClusterAuthorizationFailed)
+        });
+        if self.is_refused {
+            return Ok(());
+        }
+        let known: HashSet<&str> = groups.iter().map(|group| group.id.as_str()).collect();
+        let mut ids = listed?;
+        ids.retain(|id| link.config.groups.contains(id) && !known.contains(id.as_str()));
+        for id in ids {
+            link.local.create_coordinators(CoordinatorKind::Group).await?;
+            if link.local.router.find(Destination::Group(&id)).await? == link.local.partitions.config().node_id.0 {
+                let group = SourceGroup::new(GroupId::from(id.as_str()), Ok(Commits::new()));
+                groups.push(SourceGroup { is_share_group: true, ..group });
+            }
+        }
+        Ok(())
+    }
+}
+
 impl SourceGroup {
     fn new(id: GroupId, offsets: Result<Commits, Error>) -> SourceGroup {
         SourceGroup {
