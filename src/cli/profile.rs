@@ -164,7 +164,7 @@ fn change(text: &str) -> Result<(String, Option<String>), Failure> {
     let (name, value) = match text.split_once('=') {
         Some((name, "")) => return Ok((name.trim().to_ascii_lowercase(), None)),
         Some((name, value)) => (name.trim().to_ascii_lowercase(), value.to_owned()),
-        None if !is_secret(text) => return Err(usage(format!("'{text}': expected NAME=VALUE"))),
+        None if !is_secret(text) => return Err(usage(format!("'{}': expected NAME=VALUE", without_credentials(text)))),
         None => (text.to_owned(), password_input::read(&format!("{text}: "))?),
     };
     let mut value = to_number(&name, &value).unwrap_or(value);

@@ -228,7 +228,12 @@ pub(super) async fn settings_of(
         check(result.error_code, result.error_message.as_deref(), format!("{} {name}", resource_type.name()))?;
         settings.extend(result.configs.into_iter().map(|config| Setting {
             name: config.name.to_string(),
-            value: if config.is_sensitive { Some(HIDDEN.into()) } else { config.value.map(|value| value.to_string()) },
+            value: if config.is_sensitive {
+                Some(HIDDEN.into())
+            } else {
+                // Apache Kafka returns URLs with their passwords.
+                config.value.map(|value| crate::types::text::without_login(&config.name, &value))
+            },
             source: source(config.config_source),
             is_default: config.config_source == SOURCE_DEFAULT,
         }));

@@ -76,6 +76,22 @@ pub fn visible(text: &str) -> String {
     written
 }
 
+/// The value of a setting. If its name is that of a URL, the login and the query are hidden, because both can hold a password.
+pub fn without_login(name: &str, value: &str) -> String {
+    if !name.contains("url") || value.trim_start().starts_with("file:") {
+        return value.to_owned();
+    }
+    let (scheme, rest) = value.split_at(value.find("://").map_or(0, |at| at + "://".len()));
+    let (login, rest) = match rest.rsplit_once('@') {
+        // Either the password has a question mark, or the query has an at sign.
+        Some((before, _)) if before.contains('?') => return format!("{scheme}[hidden]"),
+        Some((_, rest)) => ("[hidden]@", rest),
+        None => ("", rest),
+    };
+    let (location, query) = rest.split_once('?').map_or((rest, ""), |(location, _)| (location, "?[hidden]"));
+    format!("{scheme}{login}{location}{query}")
+}
+
 /// Percent-encodes text for use in a URL.
 pub fn encoded(text: &str) -> String {
     let mut written = String::with_capacity(text.len());

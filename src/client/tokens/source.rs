@@ -8,6 +8,7 @@ use crate::config::{Password, TokenSource};
 use crate::security::http_client;
 use crate::system;
 use crate::types::shortened;
+use crate::types::text::without_login;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use serde_json::Value;
@@ -85,7 +86,10 @@ fn request(source: &TokenSource) -> Result<(String, Option<Duration>), Failure> 
     let scope = Some(("scope", source.scope.as_str())).filter(|(_, scope)| !scope.is_empty());
     let request = client.post(&source.url).header("Authorization", login).header("Accept", "application/json");
     let request = request.config().http_status_as_error(false).build();
-    let unavailable = |error: ureq::Error| Failure::Passing(format!("the identity provider: {error}"));
+    let unavailable = |error: ureq::Error| {
+        let error = error.to_string().replace(&source.url, &without_login("url", &source.url));
+        Failure::Passing(format!("the identity provider: {error}"))
+    };
     let form = [("grant_type", "client_credentials")].into_iter().chain(scope);
     let mut response = request.send_form(form).map_err(unavailable)?;
     let text = response.body_mut().with_config().limit(RESPONSE_BYTES_MAX).read_to_string();

@@ -4,7 +4,7 @@
 //! * all settings of Kafka's that are not internal are included. The documentation of those without effect says so;
 //! * values, sources and synonyms are those of `ConfigHelper` and `DynamicBrokerConfig.brokerConfigSynonyms`. Synonyms that were set
 //!   come before defaults, and values for a single broker before those for all. The list is empty or begins with the requested name;
-//! * a value is normalized; a broker's synonym is shown as it was set.
+//! * a value is normalized; a broker's synonym is shown as it was set. Unlike in Kafka, neither has the login or the query of a URL.
 
 use super::{client_metrics, listener_stores};
 use crate::tables::broker_table::setting;
@@ -181,7 +181,7 @@ fn entry(setting: &'static Setting, value: Option<&str>, synonyms: Vec<ConfigSyn
     ConfigEntry {
         scope: String::new(),
         name: setting.name,
-        value: value.filter(|_| !sensitive).map(|text| setting.normalized(text)),
+        value: value.filter(|_| !sensitive).map(|text| setting.shown(&setting.normalized(text))),
         read_only: setting.update == Update::ReadOnly,
         source: synonyms.first().map_or(ConfigSource::Default, |first| first.source),
         sensitive,
@@ -192,7 +192,7 @@ fn entry(setting: &'static Setting, value: Option<&str>, synonyms: Vec<ConfigSyn
 }
 
 fn synonym(setting: &'static Setting, text: &str, source: ConfigSource) -> ConfigSynonym {
-    let value = Some(text.to_owned()).filter(|_| !setting.is_sensitive());
+    let value = (!setting.is_sensitive()).then(|| setting.shown(text));
     ConfigSynonym { name: setting.name, value, source }
 }
 

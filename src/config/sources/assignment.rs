@@ -20,7 +20,7 @@ pub(crate) struct Assignment {
 /// Hides passwords.
 impl fmt::Debug for Assignment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={}", self.name(), if self.setting.is_sensitive() { "[hidden]" } else { &self.text })
+        write!(f, "{}={}", self.name(), self.setting.shown(&self.text))
     }
 }
 

@@ -109,8 +109,7 @@ impl Environment {
             let name = setting_name(&variable[PREFIX.len()..]);
             match names::find(&name) {
                 Some((scope, setting)) => {
-                    let shown = if setting.is_sensitive() { "[hidden]" } else { value };
-                    let place = Place::Variable(format!("{variable}={shown}"));
+                    let place = Place::Variable(format!("{variable}={}", setting.shown(value)));
                     layer.verbatim.push(Assignment { setting, scope, text: text::trimmed(value).to_owned(), place });
                 }
                 None => {

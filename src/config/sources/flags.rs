@@ -7,6 +7,7 @@ use crate::model::listeners::listener;
 use crate::tables::broker_table::setting;
 use crate::tables::names::{self, unknown_kafka_name};
 use crate::tables::native_table::Native;
+use crate::types::text::without_login;
 
 /// The configuration flags of `klamm serve`, as they were given.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -100,16 +101,15 @@ impl Flags {
 }
 
 fn verbatim(text: &str) -> Result<Assignment, Error> {
-    let sensitive = |(name, _): (&str, &str)| names::find(name.trim()).filter(|(_, known)| known.is_sensitive());
-    let place = Place::Flag(match text.split_once('=').and_then(sensitive) {
-        Some((scope, secret)) => format!("--override {scope}{}=[hidden]", secret.name),
-        None => format!("--override {text}"),
-    });
     let Some((name, value)) = text.split_once('=') else {
+        let place = Place::Flag(format!("--override {}", without_login(text, text)));
         return Err(Error::At { place, message: "write NAME=VALUE".into() });
     };
     match names::find(name.trim()) {
-        Some((scope, setting)) => Ok(Assignment { setting, scope, text: value.trim().into(), place }),
+        Some((scope, setting)) => {
+            let place = Place::Flag(format!("--override {name}={}", setting.shown(value)));
+            Ok(Assignment { setting, scope, text: value.trim().into(), place })
+        }
         // Without the value, which may be the password of a misspelled setting.
         None => Err(Error::At {
             place: Place::Flag(format!("--override {name}")),

@@ -224,8 +224,8 @@ impl NativeKey {
 
     /// Whether the value is a secret.
     pub(crate) fn is_sensitive(&self) -> bool {
-        // A URL with a login is refused, and the message must not repeat it.
-        matches!(self.key, "password" | "url")
+        // A URL can have a login.
+        matches!(self.key, "password" | "url" | "schema_registry")
     }
 
     /// The key's value in the format of Kafka's settings. `None`: not set.

@@ -160,6 +160,11 @@ impl Setting {
         self.kind == Kind::Password
     }
 
+    /// A value as messages show it: without a secret.
+    pub(crate) fn shown(&self, text: &str) -> String {
+        if self.is_sensitive() { "[hidden]".into() } else { crate::types::text::without_login(self.name, text) }
+    }
+
     /// Whether `text` is the default. An empty text counts as Kafka's `null`.
     pub(crate) fn is_default(&self, text: &str) -> bool {
         match self.default {

@@ -11,6 +11,7 @@ use super::jws::{Claims, Jwk, SignedToken, Unverified, parse_keys};
 use crate::config::KeySource;
 use crate::runtime::logging::{info, warn};
 use crate::security::http::http_client;
+use crate::types::text::without_login;
 use arc_swap::ArcSwap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -93,7 +94,7 @@ impl Fetched {
         let source = self.source.clone();
         let location = match &source {
             KeySource::File(path) => path.display().to_string(),
-            KeySource::Url { url, .. } => url.clone(),
+            KeySource::Url { url, .. } => without_login("url", url),
         };
         let found = tokio::task::spawn_blocking(move || fetch(&source)).await.expect("fetching does not panic");
         *ended = Some(Instant::now());
@@ -122,7 +123,8 @@ fn fetch(source: &KeySource) -> Result<Vec<Jwk>, String> {
         KeySource::File(path) => std::fs::read_to_string(path).map_err(|error| error.to_string())?,
         KeySource::Url { url, truststore } => {
             let client = http_client(truststore.as_ref(), FETCH_TIME_MAX).map_err(|error| error.to_string())?;
-            let response = client.get(url).call().map_err(|error| error.to_string());
+            let response =
+                client.get(url).call().map_err(|error| error.to_string().replace(url, &without_login("url", url)));
             response?
                 .body_mut()
                 .with_config()
