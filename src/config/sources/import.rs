@@ -1,22 +1,24 @@
 //! Converts a `server.properties` to a TOML file.
 //!
 //! Invariants:
+//! * it converts whatever [`BrokerConfig::check`] accepts. A file that is TOML already stays as it is;
 //! * [`BrokerConfig::parse`] accepts the result, which configures the same as the properties. Otherwise there is no result;
 //! * comments stay where they are. Settings without effect and unknown names become comments with the reason;
 //! * as in Kafka, unknown names cause a warning;
 //! * the importer reports all errors, not only the first.
 
 use super::assignment::{Assignment, Layer};
+use super::environment::Environment;
+use super::file::{self, File};
+use super::flags::Flags;
 use super::properties::{self, Line};
-use super::properties_file::read;
-use super::references::Providers;
-use super::settings::Settings;
+use super::properties_file::{has_its_name, read};
 use super::{references, text};
 use crate::BrokerConfig;
 use crate::error::{Error, Warning};
-use crate::tables::native_table::Native;
 use crate::tables::setting::Setting;
 use crate::tables::value::Value;
+use crate::types::text::without_login;
 use std::path::Path;
 
 /// The result of an import.
@@ -41,7 +43,13 @@ const DIFFERENT_DEFAULTS: &[(&str, &str)] = &[
 pub fn import_file(path: &Path) -> Result<Imported, Vec<Error>> {
     let name = path.display().to_string();
     let bytes = std::fs::read(path).map_err(|error| vec![Error::Read { file: name.clone(), error }])?;
-    import_properties(&name, &text::decode_properties(&name, bytes).map_err(|error| vec![error])?)
+    let text = text::decode_properties(&name, bytes).map_err(|error| vec![error])?;
+    if (properties::has_sections(&text) || !has_its_name(path))
+        && let Ok(file) = file::parse(&name, &text)
+    {
+        return Ok(Imported { warnings: resolve(file)?.warnings, text });
+    }
+    import_properties(&name, &text)
 }
 
 /// Converts the text of a `server.properties`; `file` is the file's name in messages.
@@ -52,7 +60,7 @@ pub fn import_properties(file: &str, text: &str) -> Result<Imported, Vec<Error>>
     let lines = properties::parse(text);
     let pairs = read(file, &lines)?;
     let known: Vec<Assignment> = pairs.iter().filter_map(|pair| pair.as_ref().ok().cloned()).collect();
-    let config = resolve(known.clone()).map_err(|error| vec![error])?;
+    let config = resolve(File { layer: Layer { verbatim: known.clone(), typed: Vec::new() }, ..File::default() })?;
     let has_effect =
         |Assignment { setting, text, .. }: &Assignment| !config.ignores(setting) || setting.changes_nothing(text);
     let mut warnings = [&config.notes[..], &config.warnings].concat();
@@ -67,12 +75,12 @@ pub fn import_properties(file: &str, text: &str) -> Result<Imported, Vec<Error>>
     }
     out.push_str("[kafka]\n");
     let mut pairs = pairs.iter();
-    for (index, line) in lines.iter().enumerate() {
+    for line in &lines {
         match line {
             Line::Blank => out.push('\n'),
             Line::Comment(text) => out.push_str(&comment(text)),
             Line::Pair(pair) => out.push_str(&match pairs.next().expect("each pair was read") {
-                Ok(given) if lines[index + 1..].iter().any(|later| is_named(later, &pair.name)) => {
+                Ok(given) if pairs.clone().flatten().any(|later| later.name() == given.name()) => {
                     comment(" Set again below.") + &comment(&format!(" {}", written(given)))
                 }
                 Ok(given) if has_effect(given) => written(given) + "\n",
@@ -81,8 +89,9 @@ pub fn import_properties(file: &str, text: &str) -> Result<Imported, Vec<Error>>
                     comment(&format!(" No effect: {why}")) + &comment(&format!(" {}", written(given)))
                 }
                 Err(warning) => {
-                    let value = if is_secret(&pair.name) { "[hidden]" } else { &pair.value };
-                    let line = format!(" {} = {}", toml_string(&pair.name), toml_string(value));
+                    let value =
+                        if is_secret(&pair.name) { "[hidden]".into() } else { without_login(&pair.name, &pair.value) };
+                    let line = format!(" {} = {}", toml_string(&pair.name), toml_string(&value));
                     comment(&format!(" Left out: {}", warning.message)) + &comment(&line)
                 }
             }),
@@ -91,15 +100,9 @@ pub fn import_properties(file: &str, text: &str) -> Result<Imported, Vec<Error>>
     Ok(Imported { text: out, warnings })
 }
 
-/// The configuration with these settings.
-fn resolve(verbatim: Vec<Assignment>) -> Result<BrokerConfig, Error> {
-    let mut providers = Providers::default();
-    let mut layer = Layer { verbatim, typed: Vec::new() };
-    providers.configure(&mut layer);
-    let unresolved = providers.resolve_layer(&mut layer)?;
-    let mut config = BrokerConfig::resolve(Settings::default().merged_with(layer)?, Native::default())?;
-    config.warnings.extend(unresolved);
-    Ok(config)
+/// The configuration of a file on its own.
+fn resolve(file: File) -> Result<BrokerConfig, Vec<Error>> {
+    BrokerConfig::layered(file, &Environment::default(), &Flags::default()).map_err(|error| vec![error])
 }
 
 /// Whether an unknown name may stand for a secret. The new file may have other readers, so it does not repeat the value.
@@ -107,22 +110,19 @@ fn is_secret(name: &str) -> bool {
     ["credential", "jaas", "key", "license", "password", "secret", "token"].iter().any(|word| name.contains(word))
 }
 
-fn is_named(line: &Line<'_>, name: &str) -> bool {
-    matches!(line, Line::Pair(pair) if pair.name == name)
-}
-
 fn written(given: &Assignment) -> String {
-    format!("\"{}\" = {}", given.name(), toml_value(given.setting, &given.text))
+    format!("{} = {}", toml_string(&given.name()), toml_value(given.setting, &given.text))
 }
 
 fn toml_value(setting: &Setting, text: &str) -> String {
     if references::are_in(text) {
         return toml_string(text);
     }
-    match setting.parse(text).expect("values were checked") {
-        Value::Number(number) => number.to_string(),
-        Value::Boolean(boolean) => boolean.to_string(),
-        Value::Fraction(_) | Value::String(_) | Value::List(_) => toml_string(text.trim()),
+    match setting.parse(text) {
+        Ok(Value::Number(number)) => number.to_string(),
+        Ok(Value::Boolean(boolean)) => boolean.to_string(),
+        // The values were checked, so an error means a number with a unit, such as `7d`.
+        Ok(Value::Fraction(_) | Value::String(_) | Value::List(_)) | Err(_) => toml_string(text.trim()),
     }
 }
 

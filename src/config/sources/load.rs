@@ -7,7 +7,7 @@ use super::file::{self, File};
 use super::flags::Flags;
 use super::references::Providers;
 use super::settings::Settings;
-use super::{initial_controllers, paths, properties, properties_file, text};
+use super::{initial_controllers, paths, properties, properties_file, text, zookeeper};
 use crate::error::Error;
 use crate::model::broker::BrokerConfig;
 use crate::model::listeners::listener::HostPort;
@@ -58,7 +58,7 @@ impl BrokerConfig {
         BrokerConfig::layered(file::parse(file, text).map_err(first)?, &Environment::default(), flags)
     }
 
-    fn layered(mut file: File, environment: &Environment, flags: &Flags) -> Result<BrokerConfig, Error> {
+    pub(super) fn layered(mut file: File, environment: &Environment, flags: &Flags) -> Result<BrokerConfig, Error> {
         let (mut variables, mut warnings) = environment.layer();
         let mut providers = Providers::default();
         providers.configure(&mut file.layer);
@@ -77,6 +77,7 @@ impl BrokerConfig {
         let settings = initial_controllers::apply(settings.merged_with(layer)?, &environment.initial_controllers)?;
         let settings =
             initial_controllers::apply_format_arguments(settings, &environment.format_arguments, &mut warnings)?;
+        zookeeper::check(&settings)?;
         let mut native = file.native;
         warnings.extend(environment.set_native(&mut native)?);
         environment.add_topics(&mut native.start_topics)?;
@@ -102,7 +103,7 @@ impl BrokerConfig {
 fn read(path: &Path) -> Result<File, Vec<Error>> {
     let name = path.display().to_string();
     let bytes = std::fs::read(path).map_err(|error| vec![Error::Read { file: name.clone(), error }])?;
-    if path.file_name().is_some_and(|name| name.to_string_lossy().to_lowercase().contains(".properties")) {
+    if properties_file::has_its_name(path) {
         let text = text::decode_properties(&name, bytes).map_err(|error| vec![error])?;
         return if properties::has_sections(&text) {
             file::parse(&name, &text)

@@ -16,3 +16,4 @@ mod properties_file;
 pub(super) mod references;
 pub(super) mod settings;
 pub(super) mod text;
+mod zookeeper;

@@ -11,6 +11,12 @@ use super::references::check_unresolved;
 use super::text;
 use crate::error::{Error, Place, Warning};
 use crate::tables::names::{self, unknown_kafka_name};
+use std::path::Path;
+
+/// Whether a file is named like a `server.properties`.
+pub(super) fn has_its_name(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.to_string_lossy().to_lowercase().contains(".properties"))
+}
 
 /// Reads the text of a `server.properties`; `file` is the file's name in messages.
 ///

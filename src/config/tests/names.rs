@@ -447,7 +447,7 @@ fn describe_configs_shows_topic_settings_without_effect() {
 
 #[test]
 fn zookeeper_causes_a_warning_if_there_seem_to_be_several_brokers() {
-    for (other, count) in [("broker.id=1", 0), ("broker.id=2", 1), ("offsets.topic.replication.factor=3", 1)] {
+    for (other, count) in [("broker.id=1", 0), ("broker.id=2", 1), ("offsets.topic.replication.factor=1", 0)] {
         assert_eq!(from_overrides(&["zookeeper.connect=zk:2181", other]).unwrap().warnings.len(), count, "{other}");
     }
 }

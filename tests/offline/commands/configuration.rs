@@ -106,3 +106,64 @@ fn durations_have_units_in_every_source_and_a_short_retention_causes_no_warning(
     shell.write("klamm.toml", "[kafka]\nlog.retention.ms = '7d'\n[topics]\nretention = '168h'");
     assert_eq!(shell.output("klamm config check klamm.toml 2>&1"), "klamm.toml is taken\n");
 }
+
+#[test]
+fn settings_for_a_cluster_with_zookeeper_are_refused_unless_they_name_controllers() {
+    let shell = Shell::new("");
+    let controllers = "node.id=1\nprocess.roles=broker\ncontroller.quorum.voters=2@localhost:1\n";
+    for name in [
+        "default.replication.factor",
+        "min.insync.replicas",
+        "offsets.topic.replication.factor",
+        "transaction.state.log.replication.factor",
+        "transaction.state.log.min.isr",
+        "share.coordinator.state.topic.replication.factor",
+        "share.coordinator.state.topic.min.isr",
+    ] {
+        shell.write("server.properties", format!("zookeeper.connect=localhost:1\n{name}=2\n"));
+        for command in ["config check", "config import", "serve --listen 127.0.0.1:0 --config"] {
+            let line = format!("klamm {command} server.properties");
+            shell.fails(&line, 2, &format!("zookeeper.connect: {name}=2 needs several brokers"));
+        }
+    }
+    for text in [
+        "zookeeper.connect=localhost:1\nbroker.id=2\nmin.insync.replicas=1".into(),
+        "zookeeper.connect=\nmin.insync.replicas=2".into(),
+        format!("zookeeper.connect=localhost:1\nmin.insync.replicas=2\n{controllers}"),
+    ] {
+        shell.write("server.properties", text);
+        shell.output("klamm config check server.properties; klamm config import server.properties");
+    }
+}
+
+#[test]
+fn a_minimum_isr_that_is_set_at_run_time_does_not_stop_an_old_single_broker() {
+    let settings = ["zookeeper.connect=localhost:1"];
+    let mut broker = Broker::start_ours(&settings);
+    Shell::new(broker.address()).output("klamm config set broker '' min.insync.replicas=2");
+    broker.kill_and_restart(&settings);
+    let shown = Shell::new(broker.address()).output("klamm config show broker 1 | grep min.insync.replicas");
+    assert!(shown.contains('2'), "{shown}");
+}
+
+#[test]
+fn the_import_converts_what_the_check_accepts() {
+    let shell = Shell::new("");
+    for (name, text, line) in [
+        ("units.properties", "log.retention.ms=7d\nsocket.send.buffer.bytes=1MiB", "\"log.retention.ms\" = \"7d\""),
+        (
+            "twice.properties",
+            "listener.name.A.ssl.client.auth=none\nlistener.name.a.ssl.client.auth=required",
+            "\n\"listener.name.a.ssl.client.auth\" = \"required\"",
+        ),
+        ("sections.properties", "[node]\nid = 7", "[node]\nid = 7"),
+        ("dotted.toml", "topics.partitions = 3", "topics.partitions = 3"),
+    ] {
+        shell.write(name, text);
+        let imported = shell.output(&format!(
+            "klamm config check {name} >&2; klamm config import {name} --output {name}.new; mv {name}.new new.toml
+            klamm config check new.toml >&2; cat new.toml"
+        ));
+        assert!(imported.contains(line) && !imported.contains("Left out"), "{imported}");
+    }
+}
