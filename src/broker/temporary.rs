@@ -51,7 +51,10 @@ pub(super) fn make_on_disk() -> io::Result<Temporary> {
 
 fn make_in(parent: &Path) -> io::Result<Temporary> {
     remove_abandoned(parent, ABANDONED_AFTER);
-    Builder::new().prefix(PREFIX).tempdir_in(parent)
+    let directory = Builder::new().prefix(PREFIX).tempdir_in(parent)?;
+    // It may get a copy of protected records. This fails only if the file system has no modes.
+    let _ = system::make_private(directory.path());
+    Ok(directory)
 }
 
 /// Removes the directories of killed brokers.

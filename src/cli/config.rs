@@ -2,10 +2,11 @@
 //!
 //! Invariants:
 //! * the exit code is 0 if a file is valid, with or without warnings; otherwise it is 2 and each error is reported with its position;
-//! * `import` writes nothing if the source has errors, and never overwrites a file.
+//! * `import` writes nothing if the source has errors, and never overwrites a file. Its file is private unless the source is public.
 
 use super::{USAGE, printable, settings};
 use crate::client::security::Tls;
+use crate::system;
 use clap::{Args, Subcommand};
 use klamm_config::{ADMIN, BrokerConfig, Warning, import_file};
 use std::fmt::Display;
@@ -97,7 +98,14 @@ fn import(file: &Path, output: Option<&Path>) -> ExitCode {
     };
     warn(&imported.warnings);
     let Some(output) = output else { return print(&imported.text) };
-    match File::create_new(output).and_then(|mut file| file.write_all(imported.text.as_bytes())) {
+    // It may have passwords.
+    let mut options = if system::is_public(file) { File::options() } else { system::private_file() };
+    match options
+        .write(true)
+        .create_new(true)
+        .open(output)
+        .and_then(|mut file| file.write_all(imported.text.as_bytes()))
+    {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             refuse(&[format!("{} exists already; remove it, or choose another name", output.display())])

@@ -230,7 +230,7 @@ impl Report {
             let text = without_secrets(text);
             let mut header = tar::Header::new_ustar();
             header.set_size(text.len() as u64);
-            header.set_mode(0o644);
+            header.set_mode(0o600);
             header.set_mtime(now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs());
             archive.append_data(&mut header, format!("klamm-debug/{name}"), text.as_bytes())?;
         }

@@ -297,6 +297,19 @@ impl Disk {
         self.sync_folder(if parent.as_os_str().is_empty() { Path::new(".") } else { parent })
     }
 
+    /// Like [`create_folders`](Disk::create_folders), for a directory that only this user can enter. An existing one keeps its mode.
+    ///
+    /// # Errors
+    /// Errors of the system.
+    pub fn create_private_folder(&self, path: &Path) -> io::Result<()> {
+        if !path.is_dir() {
+            self.create_folders(path)?;
+            // The owner of a directory can change its mode, unless the file system has no modes.
+            let _ = crate::system::make_private(path);
+        }
+        Ok(())
+    }
+
     /// Writes bytes at a position.
     ///
     /// # Errors

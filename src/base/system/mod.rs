@@ -34,10 +34,10 @@ pub use calls::*;
 #[cfg(feature = "cli")]
 pub use family::owner_if_run_by_root;
 pub use family::{
-    Descriptor, FileExt, REUSES_ADDRESSES, ReloadSignals, StopSignals, allocated_bytes, descriptor_limit,
-    descriptors_before, host_name, lacks_buffers, lacks_descriptors, literal_path, no_descriptors, path_in_url,
-    private_file, raise_descriptor_limit, remove_file, rename, restrict_like, settings_directory, shell, space,
-    sync_data, sync_folder, thread_time,
+    Descriptor, FileExt, REUSES_ADDRESSES, ReloadSignals, StopSignals, allocated_bytes, close_to_others,
+    descriptor_limit, descriptors_before, host_name, is_public, lacks_buffers, lacks_descriptors, literal_path,
+    make_private, no_descriptors, path_in_url, private_file, raise_descriptor_limit, remove_file, rename,
+    restrict_like, settings_directory, shell, space, sync_data, sync_folder, thread_time,
 };
 pub use own::{MEMORY_DIRECTORY, boot_id, memory_limit, process_usage, time_since_boot};
 #[cfg(feature = "cli")]

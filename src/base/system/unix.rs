@@ -73,10 +73,54 @@ pub fn private_file() -> OpenOptions {
     File::options().mode(0o600).clone()
 }
 
-/// Takes those rights to `copy` away from its group and from other users that they lack for `original`.
+/// Closes a file or a directory to its group and to other users.
+pub fn make_private(path: &Path) -> io::Result<()> {
+    take_rights(path, 0o077)
+}
+
+/// Closes a file or a directory to the users outside its group.
+pub fn close_to_others(path: &Path) -> io::Result<()> {
+    take_rights(path, 0o007)
+}
+
+/// Whether every user can read this file, which also depends on the directories above it.
+pub fn is_public(file: &Path) -> bool {
+    rights_to(file).is_ok_and(|rights| rights & 0o044 == 0o044)
+}
+
+/// Takes those rights to `copy` away from its group and from other users that they lack for the file `original`. The copy can be a
+/// directory.
 pub fn restrict_like(copy: &Path, original: &Path) -> io::Result<()> {
-    let lacking = !original.metadata()?.mode() & 0o077;
-    std::fs::set_permissions(copy, Permissions::from_mode(copy.metadata()?.mode() & !lacking))
+    const SETS_GROUP: u32 = 0o2000;
+    let mut rights = rights_to(original)?;
+    // Such a directory passes on a group that its owner has chosen. Any other group may have other members than that of the original.
+    let has_chosen_group =
+        copy.ancestors().take(2).any(|path| path.metadata().is_ok_and(|one| one.mode() & SETS_GROUP != 0));
+    if copy.metadata()?.gid() != original.metadata()?.gid() && !has_chosen_group {
+        rights &= ((rights & 0o007) << 3) | 0o007;
+    }
+    let searching = (rights & 0o044) >> 2;
+    take_rights(copy, !(rights | searching) & 0o077)
+}
+
+/// The mode bits of a file for its group and for other users, unless a directory above it keeps them out.
+fn rights_to(file: &Path) -> io::Result<u32> {
+    let own = file.metadata()?;
+    let mut rights = own.mode() & 0o077;
+    for directory in file.canonicalize()?.ancestors().skip(1) {
+        let directory = directory.metadata()?;
+        if directory.mode() & 0o001 == 0 {
+            rights &= if directory.mode() & 0o010 != 0 && directory.gid() == own.gid() { 0o070 } else { 0 };
+        }
+    }
+    Ok(rights)
+}
+
+fn take_rights(path: &Path, rights: u32) -> io::Result<()> {
+    match path.metadata()?.mode() {
+        mode if mode & rights == 0 => Ok(()),
+        mode => std::fs::set_permissions(path, Permissions::from_mode(mode & !rights)),
+    }
 }
 
 /// The ID of the user who owns `path`, if this process is root and that user is not.

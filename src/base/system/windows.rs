@@ -171,6 +171,20 @@ pub fn private_file() -> OpenOptions {
     File::options()
 }
 
+/// It keeps the rights that it has inherited from its folder.
+pub fn make_private(_: &Path) -> io::Result<()> {
+    Ok(())
+}
+
+/// It keeps the rights that it has inherited from its folder.
+pub fn close_to_others(_: &Path) -> io::Result<()> {
+    Ok(())
+}
+
+pub fn is_public(_: &Path) -> bool {
+    false
+}
+
 /// The copy inherits the rights of its folder.
 pub fn restrict_like(_: &Path, _: &Path) -> io::Result<()> {
     Ok(())

@@ -11,7 +11,7 @@
 //! | read the source's metadata | every broker | `link.rs` |
 //! | allow retention and compaction while the settings are current | every broker | `confirmations.rs` |
 //! | copy records | the leader of each partition | `copier/` |
-//! | copy offsets | the coordinator of each group | `groups/` |
+//! | copy offsets, and the settings of share groups | the coordinator of each group | `groups/` |
 //! | create topics; copy settings, ACLs and quotas | the unfenced broker with the lowest id | `planner/` |
 //! | abort the source's transactions after a promotion | the leader of each partition | `promoted.rs` |
 //!
@@ -72,6 +72,8 @@ impl Mirrors {
         if !configs.is_empty() {
             // Consumers arrive with the member ids that the source has given them.
             local.groups.let_unknown_members_rejoin();
+            // The source may protect its records. The mode of a directory that belongs to another user is that user's choice.
+            let _ = crate::system::close_to_others(&local.partitions.config().data_dir);
         }
         let local = Arc::new(local);
         let links = configs.iter().map(|config| Arc::new(Link::new(config.clone(), local.clone()))).collect();

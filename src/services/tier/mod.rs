@@ -83,7 +83,7 @@ pub fn open_store(config: &BrokerConfig) -> Result<Option<Arc<Store>>, Failure> 
         return Err(Failure::UnfinishedRestore);
     }
     let url = config.tier.url.as_deref().filter(|_| config.roles().contains(&"broker"));
-    Ok(url.map(Store::open).transpose()?)
+    Ok(url.map(|url| Store::open(url, &config.data_dir)).transpose()?)
 }
 
 /// Whether a broker with a bucket has run in this data directory.

@@ -6,12 +6,12 @@
 use super::PAUSE;
 use super::segment_end::SegmentEnd;
 use crate::damage::exchange;
-use crate::directory::partition_directory;
+use crate::directory::{partition_directory, properties};
 use crate::metadata_log::synced_end;
 use crate::record::BatchInfo;
 use crate::runtime::{Disk, is_disk_full};
 use crate::segment::headers::Headers;
-use crate::system::FileStatus;
+use crate::system::{self, FileStatus};
 use crate::types::{Offset, TimestampMs};
 use crate::{Error, checkpoint, segment};
 use std::fs::File;
@@ -158,6 +158,14 @@ impl CopiedFiles {
             Some(_) | None => 0,
         }
     }
+}
+
+/// Creates a folder of the copy, for the users who can read the data directory `from`.
+pub(super) fn create_folder(disk: &Disk, from: &Path, folder: &Path) -> Result<(), Error> {
+    disk.create_folder(folder).map_err(Error::io("create", folder))?;
+    // The owner of a directory can change its mode, unless the file system has no modes.
+    let _ = system::restrict_like(folder, &from.join(properties::FILE_NAME));
+    Ok(())
 }
 
 /// Replaces the target from `start` on. Returns its new length.

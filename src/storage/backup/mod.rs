@@ -1,7 +1,7 @@
 //! Copies a data directory while a broker may be using it. A broker that starts with the copy recovers it as after a machine failure.
 //!
 //! Invariants:
-//! * the original directory is not changed;
+//! * the original directory is not changed, and the copy is closed to the users who cannot read it;
 //! * the copy of each partition has the state of one moment ([`files`]), and no group is ahead of its topics ([`partitions`]);
 //! * each transaction is whole or absent ([`transactions`]), also together with the backups of other nodes ([`cluster`]), unless
 //!   the caller gives that up;
@@ -153,7 +153,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     // Before the log, so that it is not ahead of the copy.
     let metadata_end = synced_end::read(&metadata);
     let files = OpenFiles::open(&metadata, || Ok(()))?.ok_or_else(|| refuse("the source has no metadata log"))?;
-    disk.create_folder(&unfinished).map_err(Error::io("create", &unfinished))?;
+    files::create_folder(&disk, from, &unfinished)?;
     let metadata_copy = files.copy(&disk, &unfinished, &CopiedFiles::default())?;
     SyncedEndFile::default()
         .write(&disk, &unfinished, metadata_end?.min(synced_end::read(&metadata)?))
@@ -183,7 +183,7 @@ fn copy_set_aside(disk: &Disk, from: &Path, to: &Path) -> Result<u64, Error> {
     {
         if let Some(files) = OpenFiles::open(&from.join(&aside.name), || Ok(()))? {
             let target = to.join(&aside.name);
-            disk.create_folder(&target).map_err(Error::io("create", &target))?;
+            files::create_folder(disk, from, &target)?;
             bytes += files.copy_whole(&target)?;
         }
     }
@@ -216,14 +216,12 @@ fn create_target(disk: &Disk, from: &Path, to: &Path, refuse: impl Fn(&str) -> E
     if resolved(&std::path::absolute(to).map_err(Error::io("find", to))?).starts_with(resolved(from)) {
         return Err(refuse("the target is inside the source"));
     }
-    if !to.exists() {
-        disk.create_folders(to).map_err(Error::io("create", to))?;
-        // The owner of a directory can change its mode, unless the file system has no modes.
-        let _ = system::restrict_like(to, from);
-    }
+    disk.create_folders(to).map_err(Error::io("create", to))?;
     if fs::read_dir(to).map_err(Error::io("list", to))?.next().is_some() {
         return Err(refuse("the target is not empty"));
     }
+    // This fails if it belongs to another user, so each folder in it is restricted too.
+    let _ = system::restrict_like(to, &from.join(FILE_NAME));
     Ok(())
 }
 

@@ -5,7 +5,7 @@
 //!   offsets are missing only below it;
 //! * a pass takes the transactions first, and committed offsets before the records that they refer to. So no group is ahead of its topics.
 
-use super::files::{CopiedFiles, OpenFiles};
+use super::files::{CopiedFiles, OpenFiles, create_folder};
 use crate::damage::scanner::{Scanned, Scanner};
 use crate::directory::boot;
 use crate::directory::checkpoint_files::{self, CheckpointFiles, Lines, LogStartsFile};
@@ -136,7 +136,7 @@ impl<'a> CopiedPartitions<'a> {
         };
         let target = self.to.join(name);
         if !self.logs.contains_key(&partition) {
-            self.disk.create_folder(&target).map_err(Error::io("create", &target))?;
+            create_folder(self.disk, self.from, &target)?;
         }
         let copy = self.logs.entry(partition).or_default();
         *copy = files.copy(self.disk, &target, copy)?;

@@ -165,7 +165,7 @@ impl DataDirectory {
         if path.is_file() {
             return Err(Error::io("open", path)(io::ErrorKind::NotADirectory.into()));
         }
-        disk.create_folders(path).map_err(Error::io("create", path))?;
+        disk.create_private_folder(path).map_err(Error::io("create", path))?;
         let lock = lock::exclusive(path)?;
         let (meta, meta_damage) = match MetaProperties::read(&path.join(properties::FILE_NAME)) {
             Err(Error::Corrupt { what, .. }) => (None, Some(what)),

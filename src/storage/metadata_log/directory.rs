@@ -29,7 +29,7 @@ impl MetadataDirectory {
 
     /// Creates and locks the directory `path`. `None`: it is the data directory.
     pub(crate) fn open(disk: &Disk, data: &Path, path: &Path) -> Result<Option<MetadataDirectory>, Error> {
-        disk.create_folders(path).map_err(Error::io("create", path))?;
+        disk.create_private_folder(path).map_err(Error::io("create", path))?;
         let path = path.canonicalize().map_err(Error::io("find", path))?;
         let data = data.canonicalize().map_err(Error::io("find", data))?;
         if path == data {

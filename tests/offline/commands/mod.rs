@@ -8,6 +8,7 @@ mod hints;
 mod lag;
 mod other_clients;
 mod outages;
+mod privacy;
 mod profiles;
 pub(crate) mod queues;
 mod records;

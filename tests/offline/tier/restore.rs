@@ -1,6 +1,7 @@
 //! Backups of a single broker, and `klamm restore`.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::Value;
@@ -345,4 +346,24 @@ fn a_topic_that_was_deleted_after_the_cut_is_back() {
     });
     drop(broker);
     assert_log(&bucket.start_restored(), &topic, 0..2);
+}
+
+#[test]
+fn a_bucket_in_a_directory_and_a_restore_are_closed_to_other_users() {
+    let bucket = Bucket::new();
+    let broker = bucket.backup_node().start();
+    let topic = create(&broker, "salaries", &[]);
+    write(&mut broker.client(), &topic, 0, 0..1);
+    flush(&broker);
+    let shell = shell(&broker);
+    shell.output(&format!("umask 022; mkdir old; for to in old new; do klamm restore {} $to; done", bucket.url()));
+    for (path, expected) in [
+        (bucket.path(), 0o700),
+        (bucket.folder(&topic), 0o700),
+        (bucket.part(&topic, 0), 0o600),
+        (shell.home.path().join("new"), 0o700),
+        (shell.home.path().join("old"), 0o750),
+    ] {
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, expected, "{}", path.display());
+    }
 }

@@ -41,7 +41,7 @@ pub(super) async fn run(plan: Plan) {
     expect_reads(&cluster).await;
     expect_seeding(&mut cluster).await;
     expect_reads(&cluster).await;
-    let verified = verify(&Store::open(&bucket::url()).unwrap(), Depth::Checksums).await.unwrap();
+    let verified = verify(&Store::open_for_command(&bucket::url()).unwrap(), Depth::Checksums).await.unwrap();
     assert!(verified.problems.is_empty(), "the bucket is damaged: {:?}", verified.problems);
     cluster.finish().await;
 }

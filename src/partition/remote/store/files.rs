@@ -2,12 +2,14 @@
 //!
 //! Invariants:
 //! * an object is synced under a temporary name, and then renamed;
+//! * a broker's objects are closed to the users who cannot read its data directory;
 //! * a conditional write holds the lock of the file `.lock` in its folder;
 //! * without `cluster.json` and any topic, other objects are neither written nor reported as missing: the share may not be mounted.
 
 use super::backend::{Backend, CLUSTER_KEY, Condition, Listing, Objects, PROBES, Request, TOPICS, Version};
 use super::buffers::Buffers;
 use crate::runtime::{Disk, on_blocking_pool};
+use crate::system;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use siphasher::sip::SipHasher13;
@@ -21,7 +23,12 @@ use std::time::Duration;
 const SORTED_NAMES_MAX: usize = 1 << 16;
 
 #[derive(Clone, Debug)]
-pub(super) struct Files(pub(super) PathBuf, pub(super) Buffers);
+pub(super) struct Files {
+    pub(super) root: PathBuf,
+    pub(super) buffers: Buffers,
+    /// A file that new objects and folders are no more open than.
+    pub(super) original: Option<PathBuf>,
+}
 
 impl Files {
     fn run<T: Send + 'static>(
@@ -29,7 +36,7 @@ impl Files {
         key: &str,
         work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
     ) -> Request<T> {
-        let root = self.0.clone();
+        let root = self.root.clone();
         let path = root.join(key);
         let needs_cluster = key.contains('/') && !key.starts_with(PROBES);
         Box::pin(on_blocking_pool(move || {
@@ -52,7 +59,7 @@ impl Files {
 
 impl Backend for Files {
     fn get(&self, key: &str) -> Request<(Bytes, Version)> {
-        let buffers = self.1.clone();
+        let buffers = self.buffers.clone();
         self.run(key, move |path| {
             let mut file = File::open(path)?;
             let length = i32::try_from(file.metadata()?.len()).map_err(|_| ErrorKind::FileTooLarge)?;
@@ -68,12 +75,19 @@ impl Backend for Files {
     }
 
     fn put(&self, key: &str, bytes: Bytes, condition: Condition, _: Option<Duration>) -> Request<Version> {
+        let original = self.original.clone();
         self.run(key, move |path| {
             let disk = Disk::system();
+            // Not every file system has modes.
+            let restrict = |path: &Path| _ = original.as_ref().map(|original| system::restrict_like(path, original));
             let folder = path.parent().expect("the path ends in a key");
-            create_folders(&disk, folder)?;
+            create_folders(&disk, folder, restrict)?;
             let temporary = PathBuf::from(format!("{}.{}.tmp", path.display(), uuid::Uuid::new_v4().simple()));
-            let written = disk.write_file(&temporary, &bytes).and_then(|file| disk.sync_data(&file)).and_then(|()| {
+            let written = disk.create(&temporary).and_then(|file| {
+                restrict(&temporary);
+                disk.write_at(&file, &bytes, 0)?;
+                disk.sync_data(&file)?;
+                drop(file);
                 let _lock = check(folder, path, &condition)?;
                 disk.rename(&temporary, path)?;
                 disk.sync_folder(folder)
@@ -158,12 +172,13 @@ fn version_of(path: &Path, bytes: &[u8]) -> Version {
 }
 
 /// Unlike [`Disk::create_folders`], this accepts that others create the same folders.
-fn create_folders(disk: &Disk, folder: &Path) -> io::Result<()> {
+fn create_folders(disk: &Disk, folder: &Path, on_created: impl Fn(&Path)) -> io::Result<()> {
     let missing = folder.ancestors().take_while(|path| !path.exists()).count();
     // Other kinds would pass for the answer to a condition.
     let convert =
         |error: io::Error| if error.kind() == ErrorKind::ReadOnlyFilesystem { error } else { io::Error::other(error) };
     fs::create_dir_all(folder).map_err(convert)?;
+    folder.ancestors().take(missing).for_each(on_created);
     folder.ancestors().skip(1).take(missing).try_for_each(|parent| disk.sync_folder(parent))
 }
 

@@ -24,6 +24,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use std::io::{self, ErrorKind};
 use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Runtime;
@@ -66,21 +67,21 @@ pub struct Store {
 }
 
 impl Store {
-    /// Checks the URL and the variables. Sends no request.
-    pub fn open(url: &str) -> Result<Arc<Store>, Error> {
-        Store::open_with(url, Duration::ZERO)
+    /// Checks the URL and the variables, for the broker with this data directory. Sends no request.
+    pub fn open(url: &str, data_dir: &Path) -> Result<Arc<Store>, Error> {
+        Store::open_with(url, Duration::ZERO, Some(data_dir.join("meta.properties")))
     }
 
     /// The same for a command, which would lose all its work with one failed request.
     pub fn open_for_command(url: &str) -> Result<Arc<Store>, Error> {
-        Store::open_with(url, if url.starts_with("file:") { Duration::ZERO } else { PATIENCE })
+        Store::open_with(url, if url.starts_with("file:") { Duration::ZERO } else { PATIENCE }, None)
     }
 
-    fn open_with(url: &str, patience: Duration) -> Result<Arc<Store>, Error> {
+    fn open_with(url: &str, patience: Duration, original: Option<PathBuf>) -> Result<Arc<Store>, Error> {
         TierConfig::check_url(url).map_err(Error::Settings)?;
         let buffers = buffers::Buffers::default();
         let backend: Box<dyn Backend> = match url.strip_prefix("file://") {
-            Some(path) => Box::new(files::Files(path_in_url(path), buffers.clone())),
+            Some(path) => Box::new(files::Files { root: path_in_url(path), buffers: buffers.clone(), original }),
             #[cfg(feature = "object-stores")]
             None => Box::new(cloud::Cloud::open(url, buffers.clone()).map_err(Error::Settings)?),
             #[cfg(not(feature = "object-stores"))]
