@@ -3,7 +3,6 @@
 //! Like the log itself, the levels belong to the process and apply to all brokers in it. A program that embeds a broker and has its own
 //! logging does not install them.
 
-use super::logger_aliases::{current_name, translate};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -14,22 +13,16 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 pub const ROOT_LOGGER: &str = "root";
 
 /// All loggers except the root: one for each module of the broker, including its submodules, and one for the consensus library. Names are
-/// separated by dots, because `kafka-configs` does not accept colons. The former names of modules are aliases.
+/// separated by dots, because `kafka-configs` does not accept colons.
 const NAMES: &[&str] = &[
     "klamm",
-    "klamm.admin",
-    "klamm.adoption",
     "klamm.applications",
-    "klamm.balance",
     "klamm.broker",
     "klamm.cli",
     "klamm.client",
     "klamm.client_metrics",
     "klamm.config",
-    "klamm.controller",
     "klamm.coordinator",
-    "klamm.filter",
-    "klamm.handlers",
     "klamm.health",
     "klamm.http",
     "klamm.kraft",
@@ -38,25 +31,20 @@ const NAMES: &[&str] = &[
     "klamm.kraft.migration",
     "klamm.kraft.quorum",
     "klamm.metadata",
-    "klamm.metrics",
     "klamm.mirror",
     "klamm.net",
     "klamm.partition",
     "klamm.peers",
-    "klamm.quorum",
     "klamm.quota",
     "klamm.record",
     "klamm.recovery",
-    "klamm.redrive",
     "klamm.registry",
     "klamm.remote",
     "klamm.replication",
     "klamm.runtime",
-    "klamm.schema",
     "klamm.security",
     "klamm.server",
     "klamm.server.api",
-    "klamm.share",
     "klamm.share_partition",
     "klamm.storage",
     "klamm.system",
@@ -79,11 +67,6 @@ pub struct Loggers {
 }
 
 impl Loggers {
-    /// The filter for `directives`, in which modules may have their former names.
-    pub fn filter(directives: &str) -> EnvFilter {
-        EnvFilter::new(translate(directives))
-    }
-
     /// Registers the log levels of the process. `use_filter` is called with each change.
     pub fn install(directives: String, use_filter: impl Fn(EnvFilter) + Send + Sync + 'static) {
         let loggers = Loggers { directives, changed: Mutex::default(), use_filter: Box::new(use_filter) };
@@ -100,9 +83,9 @@ impl Loggers {
         let directives = self.directives_with(&self.changed.lock());
         // Skip directives for spans: they do not set the level of a logger, and `Targets` cannot parse them.
         let plain: Vec<_> = directives.split(',').filter(|item| !item.contains(['[', '{', ']', '}'])).collect();
-        let targets: Targets = translate(&plain.join(",")).parse().unwrap_or_default();
+        let targets: Targets = plain.join(",").parse().unwrap_or_default();
         let others = NAMES.iter().map(|name| {
-            let module = current_name(&module(name));
+            let module = module(name);
             let is_on = |level: &tracing::Level| targets.would_enable(&module, level);
             let levels = [tracing::Level::TRACE, tracing::Level::DEBUG, tracing::Level::INFO, tracing::Level::WARN];
             let most = levels.into_iter().chain([tracing::Level::ERROR]).find(is_on);
@@ -122,11 +105,10 @@ impl Loggers {
         let mut changed = self.changed.lock();
         for (name, level) in levels {
             let Some(name) = NAMES.iter().chain([&ROOT_LOGGER]).find(|known| *known == name) else { continue };
-            let current = current_name(&module(name));
-            changed.retain(|other, _| current_name(&module(other)) != current);
+            changed.remove(name);
             changed.extend(level.map(|level| (*name, level)));
         }
-        (self.use_filter)(Loggers::filter(&self.directives_with(&changed)));
+        (self.use_filter)(EnvFilter::new(self.directives_with(&changed)));
     }
 
     fn directives_with(&self, changed: &BTreeMap<&'static str, LevelFilter>) -> String {
@@ -161,22 +143,11 @@ mod tests {
             assert!(NAMES.contains(&part.as_str()), "{part} has no logger");
         }
         for name in NAMES.iter().filter(|name| name.starts_with("klamm.")) {
-            let current = current_name(&module(name));
-            assert!(parts.iter().any(|part| current.starts_with(&module(part))), "{name} has no module");
+            assert!(
+                parts.iter().any(|part| name == part || name.starts_with(&format!("{part}."))),
+                "{name} has no module"
+            );
         }
-    }
-
-    #[test]
-    fn the_former_and_the_current_name_are_one_logger() {
-        let directives = "info,klamm::admin=warn".into();
-        let loggers = Loggers { directives, changed: Mutex::default(), use_filter: Box::new(drop) };
-        assert_eq!(level_of(&loggers, "klamm.http"), LevelFilter::WARN);
-        loggers.set(&[("klamm.http", Some(LevelFilter::DEBUG)), ("klamm.kraft", Some(LevelFilter::TRACE))]);
-        assert_eq!(level_of(&loggers, "klamm.admin"), LevelFilter::DEBUG);
-        assert_eq!(level_of(&loggers, "klamm.kraft.membership"), LevelFilter::TRACE);
-        assert_eq!(level_of(&loggers, "klamm.quorum"), LevelFilter::INFO);
-        loggers.set(&[("klamm.admin", None)]);
-        assert_eq!(level_of(&loggers, "klamm.http"), LevelFilter::WARN);
     }
 
     #[test]

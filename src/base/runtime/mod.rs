@@ -12,7 +12,6 @@ mod file_reader;
 mod file_slice;
 mod host_names;
 mod locks;
-mod logger_aliases;
 mod loggers;
 pub mod logging;
 pub mod metrics;

@@ -15,6 +15,7 @@ use std::fmt::Display;
 use std::io::{self, IsTerminal, Write, stderr};
 use std::sync::OnceLock;
 use std::time::SystemTime;
+use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::layer::SubscriberExt;
@@ -38,7 +39,7 @@ pub(super) fn log_to_stderr() -> Result<(), String> {
     let format = format_from_environment()?;
     let _ = FORMAT.set(format);
     let (directives, note) = filter::from_environment()?;
-    let (filter, handle) = reload::Layer::new(Loggers::filter(&directives));
+    let (filter, handle) = reload::Layer::new(EnvFilter::new(&directives));
     // Errors of the log itself would also go to standard error, and a failure to write them would panic.
     let lines = fmt::layer().with_writer(stderr).log_internal_errors(false);
     let lines = match format {
