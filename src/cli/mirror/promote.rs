@@ -110,7 +110,7 @@ async fn lack_nothing(cluster: &Cluster, arguments: &Arguments, topics: &[&Strin
     let has_ended = wait(cluster, arguments, |status| {
         let mut reports = topics.iter().filter_map(|name| status.topics.get(*name));
         late = reports.clone().filter(|topic| topic.late_records > 0).cloned().collect();
-        // The section was removed, or the brokers run 0.3.0, which reports no age.
+        // The section was removed, so no broker can ask the source.
         if status.source_id.is_none() && status.problems.is_empty() {
             return None;
         }

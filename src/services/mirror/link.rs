@@ -12,7 +12,6 @@ use crate::metadata::MirrorNotes;
 use crate::runtime::logging::{error, info, warn};
 use crate::runtime::{Watched, on_blocking_pool};
 use crate::types::{TimestampMs, TopicId, TopicPartition};
-use crate::wire::ErrorCode;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -274,7 +273,6 @@ impl Link {
             let gaps = std::mem::take(&mut *self.gaps.lock());
             let changes = gaps.iter().map(|(key, gaps)| (key.clone(), Some(notes.with_gaps(key, gaps))));
             let result = self.local.admin().alter_mirror_notes(&self.config.name, changes.collect()).await;
-            let is_old = result.as_ref().is_err_and(|error| error.error_code() == Some(ErrorCode::InvalidConfig));
             if result.is_ok() {
                 self.stored_gaps
                     .lock()
@@ -290,10 +288,7 @@ impl Link {
             }
             // The next count continues this one, which has yet to reach the metadata here.
             let pause = if result.is_ok() { REFRESH_PAUSE } else { self.config.interval };
-            let explain = |error: Error| {
-                if is_old { "the controller has an earlier release. Upgrade it".into() } else { error.to_string() }
-            };
-            self.record_result(Duty::Gaps, result.map_err(explain));
+            self.record_result(Duty::Gaps, result);
             sleep(pause).await;
         }
     }

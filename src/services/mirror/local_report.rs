@@ -79,7 +79,7 @@ fn configured(link: &Link, local_topics: &[LocalTopic], fresh_since: Option<Inst
         if report.state != TopicState::Promoted {
             report.problem = report.problem.take().or_else(|| findings.problem.clone());
         }
-        // A promotion waits for this time, also that of an earlier release.
+        // A promotion waits for this time.
         let is_checked = report.state != TopicState::Promoting || findings.completeness == Some(Ok(()));
         report.settings_age_ms = findings.settings_copied_at.filter(|_| is_checked).map(|at| now.0 - at.0);
         report.incomplete = findings.completeness.clone().and_then(Result::err);

@@ -120,7 +120,7 @@ pub struct Progress {
 pub struct GroupReport {
     pub id: String,
     pub state: GroupState,
-    /// There is no current comparison. For earlier releases, its state is then [`GroupState::Behind`].
+    /// There is no current comparison.
     pub is_unknown: bool,
     /// Its consumers at the source read a topic that was promoted, or that it also reads here.
     pub is_left_behind: bool,

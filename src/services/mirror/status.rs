@@ -2,16 +2,12 @@
 //!
 //! Invariant: a partition that no broker has measured makes the lag of its topic unknown, not zero.
 
-use super::COMPARISON_TIME_MAX;
-use super::plan::milliseconds;
 use super::query::{self, Query, Reply};
 use super::report::{GroupReport, MirrorReport, TopicReport, TopicState};
 use crate::client::admin::{Partial, ask_each};
 use crate::client::{Error, Router};
-use crate::wire::ErrorCode;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use tokio::time::{Instant, sleep};
 
 /// A mirror in the whole cluster.
 #[derive(Clone, Debug, Default)]
@@ -52,13 +48,7 @@ pub async fn gather_fresh(router: &Router) -> Result<BTreeMap<String, MirrorStat
 
 async fn gather_with(router: &Router, query: &Query) -> Result<BTreeMap<String, MirrorStatus>, Error> {
     let ask = |broker| async move {
-        let reply = match query::ask(router, broker, query).await {
-            Err(error) if error.error_code() == Some(ErrorCode::InvalidRequest) => {
-                await_next_round(router, broker).await
-            }
-            other => other,
-        };
-        Ok(match reply? {
+        Ok(match query::ask(router, broker, query).await? {
             Reply::Reports(reports) => vec![(broker, reports)],
             Reply::Check(_) | Reply::UsedIds(_) | Reply::UnknownMirror => Vec::new(),
         })
@@ -89,26 +79,6 @@ async fn gather_with(router: &Router, query: &Query) -> Result<BTreeMap<String, 
         }
     }
     Ok(mirrors)
-}
-
-/// The reports of a broker with an earlier release, which compares its groups only at its interval.
-async fn await_next_round(router: &Router, broker: i32) -> Result<Reply, Error> {
-    let began = Instant::now();
-    loop {
-        let waited_ms = milliseconds(began.elapsed());
-        let Reply::Reports(mut reports) = query::ask(router, broker, &Query::Reports).await? else {
-            return Ok(Reply::UnknownMirror);
-        };
-        let is_old = |report: &MirrorReport| {
-            !report.groups.is_empty() && report.groups_age_ms.is_none_or(|age| age >= waited_ms)
-        };
-        if !reports.iter().any(is_old) || began.elapsed() >= COMPARISON_TIME_MAX {
-            let outdated = reports.iter_mut().filter(|report| is_old(report)).flat_map(|report| &mut report.groups);
-            outdated.for_each(|group| *group = group.outdated());
-            return Ok(Reply::Reports(reports));
-        }
-        sleep(COMPARISON_TIME_MAX / 50).await;
-    }
 }
 
 impl MirrorStatus {
