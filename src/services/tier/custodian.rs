@@ -5,7 +5,7 @@
 use super::context::Context;
 use super::failure::Failure;
 use super::history::Kind;
-use super::{portable, query};
+use super::portable;
 use crate::metadata::{ControlRecord, SnapshotWriter};
 use crate::remote::{Backup, ClusterRecord, Condition, Folder, intact};
 use crate::runtime::{Watched, on_blocking_pool};
@@ -13,11 +13,9 @@ use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicId};
 use bytes::Bytes;
 use std::collections::HashSet;
 use std::time::Duration;
-use tokio::time::timeout;
 use uuid::Uuid;
 
 const LATE_WRITES_MAX: Duration = Duration::from_secs(3600);
-const REPORTS_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(super) struct Custodian {
@@ -29,8 +27,6 @@ pub(super) struct Custodian {
     pub(super) with_objects: HashSet<TopicId>,
     /// The time of the last cut that was looked at.
     seen_cut: Option<TimestampMs>,
-    /// Not all brokers take part in cuts.
-    pub(super) has_older_brokers: bool,
 }
 
 impl Custodian {
@@ -93,24 +89,13 @@ impl Custodian {
             Some(same) if is_intact(cx, same).await? => backup.key.clone_from(&same.key),
             Some(_) | None => drop(cx.store.put(&backup.key, bytes, Condition::Always).await?),
         }
-        let report = timeout(REPORTS_TIMEOUT, query::gather(&cx.local.router)).await.ok().and_then(Result::ok);
-        self.has_older_brokers = report.as_ref().map_or(self.has_older_brokers, |report| !report.takes_cuts);
         let cut = cut.filter(|(generation, _)| *generation == record.generation).map(|(_, cut)| cut);
-        let complete_at = if self.has_older_brokers {
-            report.and_then(|report| report.records_age_ms()).map(|age| TimestampMs(backup.checked_at.0 - age as i64))
-        } else {
-            backup.cut = cut.or_else(|| earlier?.cut.clone());
-            backup.cut.as_ref().map(|cut| cut.at)
-        };
+        backup.cut = cut.or_else(|| earlier?.cut.clone());
+        let complete_at = backup.cut.as_ref().map(|cut| cut.at);
         backup.complete_at = complete_at.or(earlier.and_then(|earlier| earlier.complete_at));
         record.backup = Some(backup);
         record.backs_up = true;
         Ok(())
-    }
-
-    /// The time of the metadata or of the cut, whichever is older.
-    pub(super) fn time_of(&self, backup: &Backup) -> Option<TimestampMs> {
-        if self.has_older_brokers { Some(backup.checked_at) } else { backup.cut.as_ref().map(|cut| cut.at) }
     }
 }
 

@@ -78,7 +78,7 @@ impl Ownership {
             if renewed_at.is_none_or(|at| self.is_due(at))
                 || !self.deletions.pending(cx).is_empty()
                 || (cx.is_custodian() && custodian.has_work(cx).await)
-                || (is_flushed && (custodian.has_older_brokers || !self.is_still_member().await))
+                || (is_flushed && !self.is_still_member().await)
             {
                 let began = cx.now();
                 let renewed = self.renew(&mut custodian).await;
@@ -145,7 +145,7 @@ impl Ownership {
         self.deletions.remove(&deleted);
         prepared?;
         *cx.metadata_checked_at.lock() =
-            record.backup.as_ref().filter(|_| cx.config.backup).and_then(|backup| custodian.time_of(backup));
+            record.backup.as_ref().filter(|_| cx.config.backup).and_then(|backup| Some(backup.cut.as_ref()?.at));
         self.removals.request(record, &custodian.with_objects);
         Ok(())
     }

@@ -14,7 +14,7 @@ const MONTH_MS: f64 = 30.0 * 24.0 * 3600.0 * 1000.0;
 pub struct Report {
     pub url: String,
     pub has_backup: bool,
-    /// Release 0.3.0 does not.
+    /// Always true. Commit `786935e6` backs up the metadata without a cut if one report lacks this field, as it would during an upgrade.
     pub takes_cuts: bool,
     pub interval_ms: u64,
     pub may_write: bool,
@@ -76,7 +76,6 @@ impl Report {
                 format!("it uses {}, so no bucket has all records. Give all brokers the same url", other.url),
             ));
         }
-        self.takes_cuts &= other.takes_cuts;
         self.may_write &= other.may_write;
         self.metadata_age_ms = self.metadata_age_ms.or(other.metadata_age_ms);
         self.cache_bytes += other.cache_bytes;

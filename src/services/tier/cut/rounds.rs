@@ -107,13 +107,6 @@ impl Rounds {
             // The leaders that work upload their records anyway.
             let _ = self.ask(Step::FixInternal).await;
             let _ = self.ask(Step::FixOthers).await;
-            if timeout(HOLD_MAX, query::gather(&self.cx.local.router))
-                .await
-                .is_ok_and(|sum| sum.is_ok_and(|sum| !sum.takes_cuts))
-            {
-                (self.taken_in, self.due_since) = (round, None);
-                return Ok(());
-            }
         }
         let taken = taken?;
         self.pending.truncate(1);
