@@ -19,7 +19,7 @@ pub struct LinkFaults {
     pub is_cut_off: bool,
     /// Whether the fault is at this broker in the other direction: the others reach it, but it reaches none.
     pub cannot_connect: bool,
-    /// How long the disks of the brokers take that answer probes. Apache Kafka and earlier versions do not report that.
+    /// The disk delay of each broker that answers probes. Apache Kafka reports none.
     pub disk_delays: BTreeMap<BrokerId, Duration>,
 }
 

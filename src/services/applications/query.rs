@@ -101,8 +101,7 @@ pub struct Backlog {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Origin {
     pub address: String,
-    /// That of the first request that had one. Earlier releases do not report it.
-    #[serde(default)]
+    /// That of the first request that had one.
     pub client_id: Option<String>,
     pub user: Option<String>,
     pub software: Option<String>,

@@ -94,7 +94,7 @@ pub(super) enum Verdict {
 pub(super) enum Obstacle {
     #[error("broker {} has no in-sync replica of {}", .0.0, .0.1)]
     MissingReplica((BrokerId, TopicPartition)),
-    #[error("this node cannot confirm that it is in sync: it lacks the controllers or disk space, or runs Klamm 0.3.0")]
+    #[error("this node cannot confirm that it is in sync: it lacks the controllers or disk space")]
     Unconfirmed,
     #[error("this node is stopped, but another broker's address {0} accepts connections")]
     OthersRun(String),

@@ -46,8 +46,8 @@ const ROUNDS_MAX: u32 = 10;
 
 const SAME_STOP: &str = "no broker of this cluster responds. Back up every node before any starts: this copy can be restored \
     only with backups from the same stop";
-const NO_PAUSE: &str = "the copy could split a transaction: the broker is too busy for a short pause, or runs Klamm 0.3.0, \
-    which does not pause. Delete the copy, and try again under less load. To accept the risk, add --force";
+const NO_PAUSE: &str = "the copy could split a transaction: the broker is too busy for a short pause. Delete the copy, \
+    and try again under less load. To accept the risk, add --force";
 
 /// The directory of the metadata log until the copy is complete.
 const UNFINISHED_METADATA: &str = "unfinished-backup";

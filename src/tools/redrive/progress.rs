@@ -38,7 +38,7 @@ struct Run {
     #[serde(rename = "where")]
     conditions: Vec<String>,
     until: i64,
-    /// Stores the epoch of the progress, in a run that selects nothing. So older versions can read the metadata.
+    /// The stored metadata is a list of runs, so an extra run that selects nothing holds the epoch of the progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     epoch: Option<i32>,
     #[serde(skip)]

@@ -66,7 +66,7 @@ fn check_applications(request: &PageRequest, snapshot: &Snapshot, reports: &Repo
     let is_growing = |id: &GroupId| {
         let coordinator = groups::coordinator(request, id.as_str()).ok()??;
         let report = reports.get(coordinator)?;
-        Some(report.groups_falling_behind.as_ref().unwrap_or(&report.growing_groups).contains(id.as_str()))
+        Some(report.groups_falling_behind.as_ref().is_some_and(|groups| groups.contains(id.as_str())))
     };
     let backlogs = snapshot.groups.iter().filter_map(|group| Backlog::new(group, is_growing(&group.id), request.now()));
     let topics = dead_letter_topics(&snapshot.image).filter(|topic| is_visible(Resource::Topic(topic)));

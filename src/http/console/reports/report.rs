@@ -52,12 +52,12 @@ pub(in crate::console) struct Report {
     /// What needs attention on the broker itself.
     pub findings: Vec<Finding>,
     pub share_findings: Vec<ShareFinding>,
-    /// The state of its data, or why that is unknown, without the list in [`Report::findings`]. Earlier releases do not report it.
+    /// The state of its data, or why that is unknown, without the list in [`Report::findings`]. Only for an overview.
     pub data: Option<Result<Findings, String>>,
     pub restart_obstacles: RestartObstacles,
     /// The groups that the broker coordinates, and whose lag is growing.
     pub growing_groups: HashSet<String>,
-    /// Those whose lag grows while they have members. Earlier releases do not report them.
+    /// Those whose lag grows while they have members. `None` unless the query asks for trends.
     pub groups_falling_behind: Option<HashSet<String>>,
     /// The series of a group's lag in records.
     pub lags: Vec<i64>,

@@ -88,8 +88,8 @@ impl Node {
             cluster.is_some() && log.last.is_some() && !matches!(request, Request::Join { has_log: false, .. });
         let own_origin = self.peers.log.origin();
         if have_logs && self.was_founded_separately(header, own_origin.founded_at) {
-            if let Some(voter) = sending_voter(header) {
-                self.peers.namesakes.record(&voter.address());
+            if let Some(sender) = sender {
+                self.peers.namesakes.record(&sender.voter.address());
             }
             return Err(Rejection::OtherFounding(id));
         }
@@ -137,7 +137,7 @@ impl Node {
         let members = self.members();
         let is_stranger = |voter: &Voter| members.nodes().all(|(_, member)| member.directory_id != voter.directory_id);
         header.directory.is_none_or(|directory| directory.0 != self.voter.directory_id)
-            && sending_voter(header).is_some_and(is_stranger)
+            && header.sender.as_ref().is_some_and(|sender| is_stranger(&sender.voter))
     }
 
     /// Checks the request of a controller to join. `was_member` says whether its log has its own directory among the members.
@@ -187,12 +187,4 @@ impl Node {
             None => Ok(!addresses.is_empty()),
         }
     }
-}
-
-/// The sender of a request. Earlier versions name themselves only when they join.
-fn sending_voter(header: &Header) -> Option<&Voter> {
-    if let Request::Join { voter, .. } = &header.request {
-        return Some(voter);
-    }
-    header.sender.as_ref().map(|sender| &sender.voter)
 }

@@ -32,8 +32,7 @@ pub(in crate::quorum) struct Header {
     /// The recipient's log directory. A node that has lost its disk must not respond in place of the voter that it was.
     pub(in crate::quorum) directory: Option<TopicId>,
     pub(in crate::quorum) request: Request,
-    /// Earlier versions do not name themselves.
-    #[serde(default)]
+    /// `None` in a request for the status, which any node may send.
     pub(in crate::quorum) sender: Option<Sender>,
     /// When `klamm cluster recover` last continued the sender's log; 0 if never.
     #[serde(default)]
