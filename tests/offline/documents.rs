@@ -72,7 +72,6 @@ const NOT_SETTINGS: &[&str] = &[
     "klamm.ignores.case.version",
     "klamm.link.probes.version",
     "klamm.log.reports.version",
-    "klamm.metadata",
     "klamm.registration",
     "klamm.restored",
     "klamm.share.selection.version",

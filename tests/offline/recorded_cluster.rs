@@ -67,7 +67,7 @@ fn a_broker_stops_and_keeps_its_data_if_its_controllers_have_an_older_log() {
     assert!(has_data(&broker.data()));
 
     let mut directory = broker.into_directory();
-    let (data, position) = (directory.path().join("data"), directory.path().join("data/klamm.metadata"));
+    let data = directory.path().join("data");
     let mut expect_failed_start = |end| {
         controller.replace_log(log_until(end));
         std::fs::remove_file(directory.path().join("broker.log")).expect("the broker wrote a log");
@@ -79,12 +79,8 @@ fn a_broker_stops_and_keeps_its_data_if_its_controllers_have_an_older_log() {
         assert!(has_data(&data));
     };
     expect_failed_start(ORDERS);
-    // Earlier releases stored only their position. The log has grown meanwhile, but with records of older leader epochs.
+    // Without the stored log, the last registration shows the broker's position.
     std::fs::remove_dir_all(data.join("__cluster_metadata-0")).expect("the broker has stored the metadata");
-    std::fs::write(&position, format!("0\n1\n{ORDERS} 5\n")).expect("the file can be written");
-    expect_failed_start(i64::MAX);
-    // Even earlier ones stored nothing. Only the last registration shows the broker's position.
-    std::fs::remove_file(&position).expect("the file exists");
     expect_failed_start(BROKER_EPOCH);
 }
 

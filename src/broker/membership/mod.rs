@@ -197,7 +197,7 @@ pub(super) fn identity(
         cluster_id: cluster_id.clone(),
         directory_id: directory_id.0,
         incarnation: registration.incarnation,
-        applied: directory.metadata_position()?,
+        applied: directory.metadata_position(),
         may_lack_records,
         previous_epoch: stopped_in,
         crashed,

@@ -78,7 +78,7 @@ pub struct MembershipConfig {
     pub directory_id: Uuid,
     /// A random id of this process.
     pub incarnation: Uuid,
-    /// The position up to which an earlier version has applied the metadata log, which it did not store.
+    /// A position that the previous process has reached in the metadata log. It applies if no copy of that log is stored.
     pub applied: Option<OffsetAndEpoch>,
     /// Whether the logs may lack records that the previous process had written, because the machine has failed or files were changed.
     pub may_lack_records: bool,

@@ -65,7 +65,7 @@ pub(super) struct Observer {
 }
 
 impl Observer {
-    /// `applied` is the position of an earlier version, which did not store the log.
+    /// `applied` is the position of the previous process, for the case that the stored log is empty.
     pub(super) fn new(
         (identity, applied): (LogReader, Option<OffsetAndEpoch>),
         bootstrap: Vec<String>,

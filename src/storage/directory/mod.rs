@@ -56,7 +56,6 @@ use crate::journal::JournalState;
 use crate::log::Log;
 use crate::log::segment_limits::milliseconds;
 use crate::metadata_log::directory::{self, MetadataDirectory};
-use crate::metadata_log::position;
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
 use crate::segment::file_cache::FileCache;
@@ -458,15 +457,11 @@ impl DataDirectory {
             || !self.shared.created.missing().is_empty()
     }
 
-    /// The position up to which a process that did not store the controllers' metadata log has applied it. If none was saved, it is derived
-    /// from the registration of that process, which is the last record that is certainly included; the leader epoch is then unknown. To be
-    /// called before [`begin`](DataDirectory::begin).
-    ///
-    /// # Errors
-    /// The file cannot be read.
-    pub fn metadata_position(&self) -> Result<Option<OffsetAndEpoch>, Error> {
+    /// A position that the previous process has certainly reached in the controllers' metadata log: that of its registration, without a
+    /// leader epoch. It stands in for a missing copy of that log. To be called before [`begin`](DataDirectory::begin).
+    pub fn metadata_position(&self) -> Option<OffsetAndEpoch> {
         let registered = |epoch: BrokerEpoch| OffsetAndEpoch { offset: Offset(epoch.0 + 1), epoch: LeaderEpoch::NONE };
-        Ok(position::read(&self.path)?.or_else(|| clean_shutdown::broker_epoch(&self.path).map(registered)))
+        clean_shutdown::broker_epoch(&self.path).map(registered)
     }
 
     /// Sets the broker epoch that a clean stop saves for the next process.

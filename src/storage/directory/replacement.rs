@@ -7,7 +7,7 @@
 
 use super::partition_directory::{self, CLUSTER_METADATA, DELETE, FoundPartition, STRAY};
 use super::{DataDirectory, applied, clean_shutdown, registration};
-use crate::metadata_log::{directory, position};
+use crate::metadata_log::directory;
 use crate::runtime::logging::warn;
 use crate::types::{LeaderEpoch, TopicPartition};
 use crate::{Error, checkpoint, set_aside};
@@ -68,8 +68,7 @@ impl DataDirectory {
         if self.provenance.is_clean() {
             clean_shutdown::write(self.disk(), &self.path, -1)?;
         }
-        checkpoint::remove(self.disk(), &self.path.join(applied::FILE_NAME))?;
-        checkpoint::remove(self.disk(), &self.path.join(position::FILE_NAME))
+        checkpoint::remove(self.disk(), &self.path.join(applied::FILE_NAME))
     }
 
     /// Whether the last process was a broker that could have other nodes.

@@ -12,7 +12,6 @@
 //! index files that this log lacks. Source: `KafkaRaftLog`, `Snapshots`.
 
 pub(super) mod directory;
-pub(super) mod position;
 pub(super) mod quorum_state;
 pub(super) mod restore_mark;
 pub(super) mod snapshots;

@@ -14,7 +14,7 @@ use crate::directory::partition_directory::{self, CLUSTER_METADATA, FoundPartiti
 use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::directory::{boot, clean_shutdown, lock, registration, startup_reserve};
 use crate::epochs_mark;
-use crate::metadata_log::{directory, position};
+use crate::metadata_log::directory;
 use crate::migration::foreign::KEPT_METADATA_DIRECTORY;
 use crate::migration::new_controller::BOOTSTRAP;
 use crate::runtime::Disk;
@@ -153,7 +153,6 @@ impl StoppedDirectory {
             epochs_mark::FILE_NAME,
             registration::FILE_NAME,
             startup_reserve::FILE_NAME,
-            position::FILE_NAME,
             crate::directory::applied::FILE_NAME,
             directory::FILE_NAME,
         ]

@@ -4,7 +4,6 @@ use super::findings::{Finding, Reporter, Severity, reason};
 use crate::StoredMetadata;
 use crate::directory::provenance::LastStop;
 use crate::directory::{clean_shutdown, registration};
-use crate::metadata_log::position;
 use crate::types::Offset;
 use std::path::Path;
 
@@ -45,6 +44,5 @@ pub(super) fn read_current(data: &Path, directory: &Path) -> Option<StoredMetada
 }
 
 fn is_in_cluster(data: &Path) -> bool {
-    clean_shutdown::broker_epoch(data).is_some()
-        || [registration::FILE_NAME, position::FILE_NAME].iter().any(|name| data.join(name).exists())
+    clean_shutdown::broker_epoch(data).is_some() || data.join(registration::FILE_NAME).exists()
 }
