@@ -203,35 +203,35 @@ fn users(client: &mut Client) -> Vec<String> {
 
 #[test]
 fn the_directory_of_the_first_release_is_complete_and_survives_restarts_and_kills() {
-    open_stop_and_kill(FIRST, [27, 0], &[]);
+    open_stop_and_kill(FIRST, 27, &[]);
 }
 
 #[test]
 fn the_directory_of_the_second_release_is_complete_and_survives_restarts_and_kills() {
-    open_stop_and_kill("cc37901", [29, 0], &["alice"]);
+    open_stop_and_kill("cc37901", 29, &["alice"]);
 }
 
 #[test]
 fn the_directory_of_the_third_release_is_complete_and_survives_restarts_and_kills() {
-    open_stop_and_kill("401efa2", [29, 0], &["alice"]);
+    open_stop_and_kill("401efa2", 29, &["alice"]);
 }
 
 #[test]
 fn the_directory_of_the_fourth_release_is_complete_and_survives_restarts_and_kills() {
-    open_stop_and_kill("f1ea16c8", [33, 1], &["alice"]);
+    open_stop_and_kill("f1ea16c8", 33, &["alice"]);
 }
 
 #[test]
 fn the_directory_of_the_fifth_release_is_complete_and_survives_restarts_and_kills() {
-    open_stop_and_kill("bc0de13f", [33, 1], &["alice"]);
+    open_stop_and_kill("bc0de13f", 33, &["alice"]);
 }
 
 #[test]
 fn the_directory_of_the_killed_fifth_release_is_complete_by_its_journal() {
-    open_stop_and_kill("bc0de13f-killed", [33, 1], &["alice"]);
+    open_stop_and_kill("bc0de13f-killed", 33, &["alice"]);
 }
 
-fn open_stop_and_kill(release: &str, metadata_and_streams_versions: [i16; 2], expected_users: &[&str]) {
+fn open_stop_and_kill(release: &str, metadata_version: i16, expected_users: &[&str]) {
     let mut broker = start_with_copy(release);
     let log = broker.log();
     assert!(!log.contains("WARN") && !log.contains("ERROR"), "{log}");
@@ -254,6 +254,6 @@ fn open_stop_and_kill(release: &str, metadata_and_streams_versions: [i16; 2], ex
         client = Client::connect(broker.address());
         expect_all(&mut client, more as usize + 1);
         let levels = requests::feature_levels(&mut client, ["metadata.version", "streams.version"]);
-        assert_eq!(levels, metadata_and_streams_versions, "the directory keeps its levels");
+        assert_eq!(levels, [metadata_version, 1], "the directory keeps its levels, and gets those that it lacks");
     }
 }

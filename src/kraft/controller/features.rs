@@ -192,7 +192,7 @@ pub(super) fn decide_initial_levels(image: &ClusterImage, supported: &[Feature])
     check_finalized(image, supported)?;
     let is_said =
         |feature: &Feature| image.features.get(feature.name).is_some_and(|level| feature.levels.contains(level));
-    let unsaid = supported.iter().filter(|feature| feature.is_enabled_at_start() && !is_said(feature));
+    let unsaid = supported.iter().filter(|feature| feature.initial != 0 && !is_said(feature));
     let records =
         unsaid.map(|feature| FeatureLevelRecord { name: feature.name.into(), feature_level: feature.initial }.into());
     Ok((records.collect(), ()))

@@ -99,8 +99,7 @@ fn stopped_broker(broker_id: BrokerId, broker_epoch: BrokerEpoch, directory_id: 
 
 /// The levels of features. A feature that is not finalized gets the level that the next start would give it.
 fn levels(image: &ClusterImage) -> impl Iterator<Item = MetadataRecord> {
-    let supported =
-        CLUSTER_FEATURES.iter().filter(|feature| feature.is_enabled_at_start() && feature.name != ELR_VERSION);
+    let supported = CLUSTER_FEATURES.iter().filter(|feature| feature.initial != 0 && feature.name != ELR_VERSION);
     let mut levels: BTreeMap<_, _> = supported.map(|feature| (feature.name, feature.initial)).collect();
     levels.extend(image.features.iter().map(|(name, level)| (name.as_str(), *level)));
     // Earlier releases would ignore an ACL for a range of addresses, even one that denies.

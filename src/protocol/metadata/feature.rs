@@ -14,8 +14,6 @@
 //! At each start, a single broker also enables the features that are missing from its log, with these exceptions:
 //!
 //! * A feature that you have set to level 0 stays disabled.
-//! * `streams.version` stays disabled in an existing directory, because earlier releases of Klamm refuse to start if
-//!   this feature is enabled.
 //! * The broker enables nothing while its metadata still lists it as a cluster's controller, because in a cluster a
 //!   missing feature means "disabled".
 //!
@@ -34,13 +32,6 @@ pub struct Feature {
     pub levels: RangeInclusive<i16>,
     /// The level in a new cluster; 0 if it is not finalized there.
     pub initial: i16,
-}
-
-impl Feature {
-    /// Whether a start enables the feature in existing metadata that has no level for it. Earlier releases do not start with streams groups.
-    pub fn is_enabled_at_start(&self) -> bool {
-        self.initial != 0 && self.name != STREAMS_VERSION
-    }
 }
 
 /// The levels of a feature that a node supports (KIP-584).
