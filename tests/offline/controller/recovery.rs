@@ -77,9 +77,9 @@ fn the_only_voter_skips_leader_epochs_each_time_that_it_is_recovered() {
     let [_, survivor, _] = [one, two, three].map(Broker::into_directory);
     let recover = |more: &[&str]| klamm(&[&["cluster", "recover", "--data-dir", text(&data)][..], more].concat());
     recover(&["--yes"]).expect_success("recover");
-    assert_eq!(recover(&["--restored"]).code, Some(2), "it asks first");
+    assert_eq!(recover(&[]).code, Some(2), "it asks first");
     for _ in 0..2 {
-        recover(&["--restored", "--yes"]).expect_success("recover");
+        recover(&["--yes"]).expect_success("recover");
     }
     let [two] = start_in(&site, [(2, survivor)]);
     let epochs: Vec<i32> =
@@ -121,7 +121,7 @@ fn a_data_directory_can_be_named_beside_a_file_with_the_metadata_directory() {
     std::fs::write(&file, setting).unwrap();
     let recover = |more: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
-        command.current_dir(directory.path()).args(["cluster", "recover", "--restored", "--yes"]).args(more);
+        command.current_dir(directory.path()).args(["cluster", "recover", "--yes"]).args(more);
         run(&mut command, b"", COMMAND_TIMEOUT)
     };
     let refused = recover(&["--config", text(&file)]);

@@ -28,9 +28,6 @@ pub struct Arguments {
     /// Take the metadata log from this backup of the node, or data directory of a broker, and keep the partitions.
     #[arg(long, value_name = "DIRECTORY")]
     from: Option<PathBuf>,
-    /// Has no effect: each recovery treats the metadata as outdated.
-    #[arg(long, hide = true)]
-    restored: bool,
 }
 
 pub async fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {

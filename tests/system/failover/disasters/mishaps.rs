@@ -150,7 +150,7 @@ pub fn recover_outdated(plan: &Plan, cluster: &mut Deployment) {
     cluster.reassign(&moved, to);
     let newer = scratch_topic(cluster, &[from, to]);
     end_all(plan, cluster, &[]);
-    recover(cluster, plan.victim, "--restored").expect_success("klamm cluster recover");
+    recover(cluster, plan.victim, "").expect_success("klamm cluster recover");
     cluster.node(plan.victim).start();
     for id in [from, to] {
         wait_for_finding(&cluster.shell(), "log ends of");
