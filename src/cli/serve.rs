@@ -75,15 +75,7 @@ pub(super) struct Arguments {
 
 impl Arguments {
     fn load_config(&self) -> Result<BrokerConfig, config::Error> {
-        let mut environment = Environment::from_process();
-        // Users of the library build `Flags` as a literal, so it cannot get another field.
-        if self.admin_write {
-            environment.override_native("KLAMM_ADMIN_WRITE", "true");
-        }
-        if let Some(address) = &self.registry_listen {
-            environment.override_native("KLAMM_REGISTRY_LISTEN", address);
-        }
-        BrokerConfig::load_in(&environment, self.config.as_deref(), &self.flags())
+        BrokerConfig::load_in(&Environment::from_process(), self.config.as_deref(), &self.flags())
     }
 
     fn flags(&self) -> Flags {
@@ -94,6 +86,8 @@ impl Arguments {
             data_dir: self.data_dir.clone(),
             node_id: self.node_id.clone(),
             admin_listen: self.admin_listen.clone(),
+            admin_write: self.admin_write,
+            registry_listen: self.registry_listen.clone(),
             overrides: self.overrides.iter().map(|setting| units::without_unit(setting)).chain(voters).collect(),
         }
     }

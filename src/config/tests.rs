@@ -298,8 +298,8 @@ fn the_command_line_takes_precedence_over_the_file() {
         advertise: vec!["line".into()],
         data_dir: Some("/line".into()),
         node_id: Some("3".into()),
-        admin_listen: None,
         overrides: vec!["log.retention.hours=1".into(), "num.partitions=4".into(), "num.partitions=5".into()],
+        ..Flags::default()
     };
     let config = BrokerConfig::parse("klamm.toml", file, &flags).unwrap();
     assert_eq!(config.node_id.0, 3);

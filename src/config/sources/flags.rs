@@ -22,6 +22,10 @@ pub struct Flags {
     pub node_id: Option<String>,
     /// `--admin-listen`: `HOST:PORT`, or empty to disable the console, metrics and health checks.
     pub admin_listen: Option<String>,
+    /// `--admin-write`.
+    pub admin_write: bool,
+    /// `--registry-listen`: `HOST:PORT`, or empty to disable the schema registry.
+    pub registry_listen: Option<String>,
     /// `--override`: `NAME=VALUE` with one of Kafka's names. If a name occurs twice, the last value applies.
     pub overrides: Vec<String>,
 }
@@ -82,9 +86,17 @@ impl Flags {
     /// # Errors
     /// An invalid address.
     pub(super) fn set_native(&self, native: &mut Native) -> Result<(), Error> {
-        let Some(address) = &self.admin_listen else { return Ok(()) };
-        let place = Place::Flag(format!("--admin-listen {address}"));
-        native.set("admin", "listen", address).map_err(|message| Error::At { place, message })
+        let flags = [
+            ("admin", "listen", self.admin_listen.as_deref()),
+            ("admin", "write", self.admin_write.then_some("true")),
+            ("registry", "listen", self.registry_listen.as_deref()),
+        ];
+        for (section, key, text) in flags {
+            let Some(text) = text else { continue };
+            let place = Place::Flag(format!("--{section}-{key} {text}"));
+            native.set(section, key, text).map_err(|message| Error::At { place, message })?;
+        }
+        Ok(())
     }
 
     fn advertised(&self, names: &[String]) -> Result<String, Error> {

@@ -124,8 +124,8 @@ fn values_from_file_environment_and_flags_are_static() {
         advertise: vec!["kafka".into()],
         data_dir: Some("/d".into()),
         node_id: Some("3".into()),
-        admin_listen: None,
         overrides: ["broker.rack=r", "num.partitions=2", "log.retention.ms=777600000"].map(str::to_owned).into(),
+        ..Flags::default()
     };
     let variables = [
         ("KAFKA_NODE_ID", "3"),
