@@ -114,6 +114,11 @@ impl InvalidBatch {
             | InvalidBatch::UnsupportedCompressionType(_) => &[],
         }
     }
+
+    /// Whether the batch is invalid because a record for a compacted topic has no key. Kafka has no error code for that.
+    pub fn lacks_key(&self) -> bool {
+        matches!(self, InvalidBatch::InvalidRecord { records, .. } if records.iter().any(|record| record.fault == RecordFault::MissingKey))
+    }
 }
 
 /// A record for which the broker rejects a batch (KIP-467).
@@ -123,6 +128,15 @@ pub struct RecordError {
     pub index: i32,
     /// What is wrong with it.
     pub message: String,
+    fault: RecordFault,
+}
+
+/// The kind of a [`RecordError`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum RecordFault {
+    Malformed,
+    MissingKey,
+    Timestamp,
 }
 
 /// The minimum length of a record in Kafka's oldest format.
@@ -190,7 +204,9 @@ pub(super) fn invalid_records(malformed: Malformed) -> InvalidBatch {
         return InvalidBatch::DecompressedTooLarge(message);
     }
     let records = match malformed {
-        Malformed::Record { index, fault } => vec![RecordError { index, message: fault.into() }],
+        Malformed::Record { index, fault } => {
+            vec![RecordError { index, message: fault.into(), fault: RecordFault::Malformed }]
+        }
         _ => Vec::new(),
     };
     InvalidBatch::InvalidRecord { message, records }
@@ -414,22 +430,24 @@ impl<'a> RecordChecker<'a> {
         let timestamp = record.timestamp(self.info);
         self.max = self.max.max(timestamp);
         if let Some(topic_partition) = self.compacted.filter(|_| record.key.is_none()) {
-            self.add_error(index, || {
+            self.add_error(index, RecordFault::MissingKey, || {
                 format!("Compacted topic cannot accept message without key in topic partition {topic_partition}")
             });
         } else if !self.bounds.hold(timestamp) {
             self.has_invalid_timestamp = true;
             let bounds = self.bounds;
-            self.add_error(index, || bounds.describe(&format!("{timestamp} of message with offset {index}")));
+            self.add_error(index, RecordFault::Timestamp, || {
+                bounds.describe(&format!("{timestamp} of message with offset {index}"))
+            });
         }
         Ok(())
     }
 
     #[cold]
-    fn add_error(&mut self, index: i32, message: impl FnOnce() -> String) {
+    fn add_error(&mut self, index: i32, fault: RecordFault, message: impl FnOnce() -> String) {
         self.error_count += 1;
         if self.errors.len() < RECORD_ERRORS_MAX {
-            self.errors.push(RecordError { index, message: message() });
+            self.errors.push(RecordError { index, message: message(), fault });
         }
     }
 }

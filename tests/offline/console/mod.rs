@@ -8,6 +8,7 @@ mod guards;
 mod json;
 mod other_brokers;
 pub mod permissions;
+mod queries;
 mod queues;
 mod records;
 mod secured_cluster;

@@ -104,7 +104,8 @@ pub(super) enum Stopped {
 
 /// Why a batch is not appended.
 pub(super) enum Unfit {
-    Rejected(PartitionResponse),
+    /// The response, and the cause if a retry cannot succeed.
+    Rejected(PartitionResponse, Option<Cause>),
     /// Recompressing it would take too long on a worker thread.
     TooLargeForWorker,
 }
@@ -112,7 +113,7 @@ pub(super) enum Unfit {
 impl Unfit {
     #[cold]
     pub(super) fn rejected(code: ErrorCode, message: Option<String>) -> Unfit {
-        Unfit::Rejected(PartitionResponse::error(code.code()).explained(message))
+        Unfit::Rejected(PartitionResponse::error(code.code()).explained(message), lasting_cause(code))
     }
 }
 
@@ -235,7 +236,7 @@ impl<'a> Run<'a> {
         for at in from..partitions.len() {
             match self.check(acks, at, &partitions[at]) {
                 Ok(()) => {}
-                Err(Unfit::Rejected(answer)) => self.reject(&mut partitions[at], answer),
+                Err(Unfit::Rejected(answer, cause)) => self.reject(&mut partitions[at], answer, cause),
                 Err(Unfit::TooLargeForWorker) => return CheckOutcome::Stopped(Stopped::TooLargeForWorker { at }),
             }
             // A worker thread recompresses far less than this.
@@ -247,7 +248,7 @@ impl<'a> Run<'a> {
     }
 
     #[cold]
-    fn reject(&mut self, data: &mut produce::Partition<'a>, mut answer: PartitionResponse) {
+    fn reject(&mut self, data: &mut produce::Partition<'a>, mut answer: PartitionResponse, cause: Option<Cause>) {
         if let Some(explanation) = &mut answer.explanation {
             self.record_errors += explanation.record_errors.len();
             if self.record_errors > RECORD_ERRORS_MAX {
@@ -266,7 +267,7 @@ impl<'a> Run<'a> {
         }
         if let Some(target) = self.target.as_ref().filter(|target| target.index == data.index) {
             count_rejected(target.partition, code, data.records);
-            if let Some((cause, detail)) = answer.explanation.as_deref().and_then(|why| classify(code, why)) {
+            if let Some((cause, detail)) = cause.zip(answer.explanation.as_deref().and_then(detail)) {
                 let topic = target.partition.topic_partition().topic.as_str();
                 self.call.record_refusal(Resource::Topic(topic), cause, detail);
             }
@@ -395,22 +396,23 @@ impl<'a> Run<'a> {
     }
 }
 
-/// The cause and the details of a rejection that the producer cannot overcome by a retry.
-fn classify(code: i16, explanation: &Explanation) -> Option<(Cause, &str)> {
-    let of_record = explanation.record_errors.iter().find_map(|(_, message)| message.as_deref());
-    let detail = of_record.or(explanation.message.as_deref())?;
-    let cause = match ErrorCode::try_from_code(code)? {
-        ErrorCode::MessageTooLarge => Cause::TooLarge,
-        ErrorCode::RecordListTooLarge => Cause::LargerThanSegment,
-        // Kafka has no code of its own for this.
-        ErrorCode::InvalidRecord if detail.contains("without key") => Cause::MissingKey,
-        ErrorCode::InvalidTimestamp => Cause::InvalidTimestamp,
+/// The cause of a rejection that the producer cannot overcome by a retry.
+fn lasting_cause(code: ErrorCode) -> Option<Cause> {
+    match code {
+        ErrorCode::MessageTooLarge => Some(Cause::TooLarge),
+        ErrorCode::RecordListTooLarge => Some(Cause::LargerThanSegment),
+        ErrorCode::InvalidTimestamp => Some(Cause::InvalidTimestamp),
         ErrorCode::InvalidRecord | ErrorCode::CorruptMessage | ErrorCode::UnsupportedCompressionType => {
-            Cause::InvalidBatch
+            Some(Cause::InvalidBatch)
         }
-        _ => return None,
-    };
-    Some((cause, detail))
+        _ => None,
+    }
+}
+
+/// The most specific message of a rejection.
+fn detail(explanation: &Explanation) -> Option<&str> {
+    let of_record = explanation.record_errors.iter().find_map(|(_, message)| message.as_deref());
+    of_record.or(explanation.message.as_deref())
 }
 
 /// Rejects codecs that the version of the request does not allow.
@@ -440,8 +442,8 @@ fn check_size(info: &BatchInfo, partition: &Partition, config: &LogConfig) -> Re
 fn invalid(e: &InvalidBatch) -> Unfit {
     let record_errors = e.records().iter().map(|r| (r.index, Some(r.message.clone()))).collect();
     let explanation = Explanation { record_errors, message: Some(e.to_string()), current_leader: None };
-    Unfit::Rejected(PartitionResponse {
-        explanation: Some(Box::new(explanation)),
-        ..PartitionResponse::error(invalid_batch(e).code())
-    })
+    let code = invalid_batch(e);
+    let response =
+        PartitionResponse { explanation: Some(Box::new(explanation)), ..PartitionResponse::error(code.code()) };
+    Unfit::Rejected(response, if e.lacks_key() { Some(Cause::MissingKey) } else { lasting_cause(code) })
 }
