@@ -25,6 +25,9 @@ pub enum AppendError {
     /// This broker does not lead the partition.
     #[error("not the leader")]
     NotLeader,
+    /// The append was conditional, and the log does not end at the expected offset.
+    #[error("the log ends at another offset")]
+    EndsElsewhere,
     /// For `acks=all`, the ISR has fewer replicas than `min.insync.replicas`, or than exist if those are fewer.
     #[error("{in_sync} replicas in sync, {required} required")]
     NotEnoughReplicas {

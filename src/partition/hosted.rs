@@ -369,7 +369,7 @@ impl Partition {
     /// Appends with `acks=all`, if the log ends at `end`. Blocks on the disk.
     ///
     /// # Errors
-    /// [`AppendError::NotLeader`] also if it ends elsewhere.
+    /// As any append, or [`AppendError::EndsElsewhere`].
     pub fn append_at(
         self: &Arc<Self>,
         end: Offset,
@@ -392,7 +392,7 @@ impl Partition {
             match self.role_in(&leadership) {
                 _ if epoch.is_some_and(|epoch| epoch != leadership.epoch) => return Err(AppendError::NotLeader),
                 _ if end.is_some_and(|end| end != log.positions().log_end.offset) => {
-                    return Err(AppendError::NotLeader);
+                    return Err(AppendError::EndsElsewhere);
                 }
                 Role::Leader(_) => {}
                 Role::MirrorLeader(_) => return Err(AppendError::for_mirror(log.config())),

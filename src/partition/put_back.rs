@@ -54,7 +54,7 @@ impl Partition {
     /// the disk.
     ///
     /// # Errors
-    /// As an append. [`AppendError::NotLeader`] also if a producer has come first.
+    /// As an append. [`AppendError::EndsElsewhere`] if a producer has come first.
     pub fn put_back(self: &Arc<Self>, request: &PutBack<'_>) -> Result<Vec<Offset>, AppendError> {
         if !self.role().is_acting() {
             return Err(AppendError::NotLeader);

@@ -165,6 +165,20 @@ fn a_leader_in_an_earlier_epoch_than_its_log_serves_nothing_until_it_gets_a_late
 }
 
 #[test]
+fn a_conditional_append_tells_another_end_from_another_leader() {
+    let (_root, partition) = follower();
+    let bytes = batches(&[0]);
+    let append_at = |end| {
+        let batch = LeaderBatch::new(&bytes[..], BatchInfo::parse_header(&bytes).unwrap());
+        partition.append_at(Offset(end), &mut [batch], NOW)
+    };
+    assert!(matches!(append_at(2), Err(AppendError::NotLeader)));
+    partition.apply_metadata(&state(5, &[1, 2]), LOCAL).unwrap();
+    assert!(matches!(append_at(1), Err(AppendError::EndsElsewhere)));
+    append_at(2).unwrap();
+}
+
+#[test]
 fn a_writer_from_an_earlier_epoch_appends_nothing_although_the_leader_is_the_same() {
     let (_root, partition) = follower();
     let bytes = batches(&[0]);

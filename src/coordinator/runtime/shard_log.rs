@@ -109,9 +109,11 @@ fn report_failure(log: &ShardLog<'_>, error: &AppendError) -> Unavailable {
         AppendError::NotEnoughReplicas { .. } | AppendError::Mirrored { .. } | AppendError::Promoting => {
             Unavailable::NotAvailable
         }
-        AppendError::NotLeader | AppendError::Offline | AppendError::DiskFull(_) | AppendError::NoDescriptors => {
-            Unavailable::NotCoordinator
-        }
+        AppendError::NotLeader
+        | AppendError::EndsElsewhere
+        | AppendError::Offline
+        | AppendError::DiskFull(_)
+        | AppendError::NoDescriptors => Unavailable::NotCoordinator,
         AppendError::LargerThanSegment { .. } => Unavailable::TooLarge,
     }
 }

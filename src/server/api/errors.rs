@@ -50,7 +50,7 @@ pub(super) fn read_error(e: &ReadError) -> ErrorCode {
 /// The error code, with a message if the user of the producer can fix the cause.
 pub(super) fn append_error(e: &AppendError) -> (ErrorCode, Option<String>) {
     match e {
-        AppendError::NotLeader => (ErrorCode::NotLeaderOrFollower, None),
+        AppendError::NotLeader | AppendError::EndsElsewhere => (ErrorCode::NotLeaderOrFollower, None),
         AppendError::Mirrored { .. } => (ErrorCode::PolicyViolation, Some(e.to_string())),
         AppendError::NotEnoughReplicas { .. } | AppendError::Promoting => {
             (ErrorCode::NotEnoughReplicas, Some(e.to_string()))

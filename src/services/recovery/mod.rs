@@ -194,9 +194,11 @@ impl LocalData {
         let lacking =
             on_blocking_pool(move || leader.put_back(&PutBack { batches: &batches, clean_since, allows_gaps })).await;
         let lacking = lacking.map_err(|error| match error {
-            AppendError::NotLeader | AppendError::Mirrored { .. } | AppendError::Promoting => {
-                ErrorCode::NotLeaderOrFollower
-            }
+            // The command repeats its request after this code.
+            AppendError::NotLeader
+            | AppendError::EndsElsewhere
+            | AppendError::Mirrored { .. }
+            | AppendError::Promoting => ErrorCode::NotLeaderOrFollower,
             AppendError::NotEnoughReplicas { .. } => ErrorCode::NotEnoughReplicas,
             AppendError::LargerThanSegment { .. } => ErrorCode::RecordListTooLarge,
             AppendError::Offline | AppendError::DiskFull(_) | AppendError::NoDescriptors => {

@@ -57,7 +57,7 @@ async fn append_at_end(
     });
     match appended.await {
         Ok(()) => {}
-        Err(AppendError::NotLeader) => return Appended::Outdated,
+        Err(AppendError::NotLeader | AppendError::EndsElsewhere) => return Appended::Outdated,
         Err(error) => return Appended::Refused(error.to_string()),
     }
     let deadline = Instant::now() + COMMIT_TIMEOUT;
