@@ -43,6 +43,7 @@ pub mod net;
 mod probe;
 mod produce_batch;
 mod producer;
+pub mod query;
 mod reader;
 mod registry_settings;
 mod replica_logs;

@@ -6,13 +6,11 @@
 //! * each attempt looks its destination up again;
 //! * inside a broker, that broker is a destination like any other.
 
+use super::query::Query;
 use super::transport::{RawRequest, RawResponse, Transport, versions_with_topic_names};
-use super::{Error, Partition, check};
+use super::{Error, Partition};
 use futures_util::future::BoxFuture;
-use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::protocol::{Request, VersionRange};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
@@ -161,24 +159,14 @@ impl Router {
         self.send(destination, request).await?.decode::<R>()
     }
 
-    /// Sends a broker the query with this [tag](crate::wire::extensions). `None` if the broker has no reply that this version can read.
+    /// Sends a query to a broker. `None` if that is Apache Kafka, or lacks the service.
     ///
     /// # Errors
-    /// As [`ask`](Router::ask). If the broker refuses the query, the message begins with `failure`.
-    pub async fn query<Reply: DeserializeOwned>(
-        &self,
-        broker: i32,
-        tag: i32,
-        query: &(impl Serialize + Sync),
-        failure: &str,
-    ) -> Result<Option<Reply>, Error> {
-        let query = serde_json::to_vec(query).expect("a query is valid JSON");
-        let request = DescribeLogDirsRequest::default()
-            .with_topics(Some(Vec::new()))
-            .with_unknown_tagged_field(tag, query.into());
+    /// As [`ask`](Router::ask) and [`Query::read_reply`].
+    pub async fn query<Q: Query>(&self, broker: i32, query: &Q, failure: &str) -> Result<Option<Q::Reply>, Error> {
+        let request = query.to_request();
         let response = self.ask(Destination::Broker(broker), |_| request).await?;
-        check(response.error_code, None, failure)?;
-        Ok(response.unknown_tagged_fields.get(&tag).and_then(|reply| serde_json::from_slice(reply).ok()))
+        Q::read_reply(&response, &format!("broker {broker}"), failure)
     }
 
     /// Repeats `attempt` with growing pauses while its error is transient. No attempt starts after the router's timeout.

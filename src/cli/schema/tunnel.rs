@@ -4,7 +4,6 @@
 
 use crate::client::{Cluster, Destination, Error, Settings};
 use crate::tools::schema::{Registry, Transport};
-use crate::wire::extensions::REGISTRY_TAG;
 use crate::wire::extensions::schemas::RestRequest;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
@@ -52,7 +51,7 @@ fn serve(jobs: &Receiver<Job>, settings: &Settings) {
             // This replaces a connection that has ended meanwhile.
             cluster.metadata(Some(Vec::new())).await?;
             let broker = cluster.find(Destination::AnyBroker).await?;
-            cluster.router().query(broker, REGISTRY_TAG, &request, "could not reach the schema registry").await
+            cluster.router().query(broker, &request, "could not reach the schema registry").await
         }));
     }
 }

@@ -31,6 +31,7 @@ pub use sizes::ReportResponse;
 pub use topic_settings::{GroupSetting, SettingChanges, TopicSetting};
 pub use transactions::{OPEN_STATES, Transaction};
 
+use super::query::Query;
 use super::router::retry;
 use super::{Cluster, Destination, Error, Isolation, Partition, Router, topic_name};
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
@@ -39,8 +40,6 @@ use futures_util::future::join_all;
 use kafka_protocol::messages;
 use kafka_protocol::protocol::Request;
 use parking_lot::Mutex;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -138,15 +137,10 @@ impl Admin {
     }
 
     /// Sends a [query](Router::query), unless the broker has already failed to respond.
-    pub async fn query<Reply: DeserializeOwned>(
-        &self,
-        broker: i32,
-        tag: i32,
-        query: &(impl Serialize + Sync),
-    ) -> Result<Option<Reply>, Error> {
+    pub async fn query<Q: Query>(&self, broker: i32, query: &Q) -> Result<Option<Q::Reply>, Error> {
         let to = Destination::Broker(broker);
         self.check_reachable(to)?;
-        let reply = self.router.query(broker, tag, query, &format!("broker {broker}")).await;
+        let reply = self.router.query(broker, query, &format!("broker {broker}")).await;
         reply.inspect_err(|error| self.record_failure(to, error))
     }
 

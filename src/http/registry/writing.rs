@@ -8,7 +8,6 @@ use crate::kraft::controller::NewTopic;
 use crate::server::api::Services;
 use crate::types::OFFSETS_TOPIC;
 use crate::wire::ErrorCode;
-use crate::wire::extensions::SCHEMA_APPEND_TAG;
 use crate::wire::extensions::schemas::{Appended, ConditionalAppend, SCHEMAS_TOPIC};
 use klamm_registry::{Error, Record};
 use std::time::Duration;
@@ -58,10 +57,7 @@ pub(super) async fn append(
         Ok(false) => return read_only("_schemas has records outside its partition 0. Move them there"),
         Err(error) => return Ok(Appended::Refused(error.to_string())),
     }
-    match router
-        .query(leader, SCHEMA_APPEND_TAG, &ConditionalAppend { topic_id, end, records }, "could not append")
-        .await
-    {
+    match router.query(leader, &ConditionalAppend { topic_id, end, records }, "could not append").await {
         Ok(Some(appended)) => Ok(appended),
         Ok(None) => {
             read_only("Apache Kafka or an older Klamm leads _schemas. Move its leadership, or finish the upgrade")

@@ -1,6 +1,8 @@
 //! A tagged field of DescribeLogDirs, with which the console and commands ask about applications. Both directions are JSON.
 
 use crate::client::admin::{Admin, GroupLag};
+use crate::client::query::{self, Permission, typed_reply};
+use crate::client::security::{Operation, Resource};
 use crate::client::{Error, Partition};
 use crate::types::TimestampMs;
 use crate::wire::extensions::APPLICATIONS_TAG;
@@ -127,12 +129,25 @@ impl Backlog {
     }
 }
 
+impl query::Query for Query {
+    const TAG: i32 = APPLICATIONS_TAG;
+    type Reply = serde_json::Value;
+
+    fn permission(&self) -> Permission<'_> {
+        match self {
+            Query::Group(id) => Permission::On(Operation::Describe, Resource::Group(id)),
+            Query::TroubledGroups | Query::Backlogs | Query::DeadLetterTopics => Permission::None,
+            Query::Clients => Permission::On(Operation::Describe, Resource::Cluster),
+        }
+    }
+}
+
 impl Query {
     /// Sends the query to a broker. `None` if that is Apache Kafka or an older Klamm.
     ///
     /// # Errors
     /// The broker does not respond, or refuses the query.
     pub async fn ask<T: DeserializeOwned>(&self, admin: &Admin, broker: i32) -> Result<Option<T>, Error> {
-        admin.query(broker, APPLICATIONS_TAG, self).await
+        admin.query(broker, self).await?.map(|reply| typed_reply(reply, &format!("broker {broker}"))).transpose()
     }
 }

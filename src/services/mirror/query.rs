@@ -2,6 +2,8 @@
 
 use super::check::Check;
 use super::report::MirrorReport;
+use crate::client::query::{self, Permission};
+use crate::client::security::{Operation, Resource};
 use crate::client::{Error, Router};
 use crate::types::TopicId;
 use crate::wire::extensions::MIRROR_TAG;
@@ -30,12 +32,26 @@ pub enum Reply {
     UnknownMirror,
 }
 
+impl query::Query for Query {
+    const TAG: i32 = MIRROR_TAG;
+    const PREREQUISITE: Option<Operation> = Some(Operation::Describe);
+    type Reply = Reply;
+
+    fn permission(&self) -> Permission<'_> {
+        match self {
+            Query::Reports | Query::FreshReports | Query::UsedIds(_) => Permission::None,
+            // It uses the mirror's login at the source.
+            Query::Check(_) => Permission::On(Operation::Alter, Resource::Cluster),
+        }
+    }
+}
+
 /// Sends a query to a broker.
 ///
 /// # Errors
 /// The broker does not respond, refuses the query, or has no mirrors.
 pub async fn ask(router: &Router, broker: i32, query: &Query) -> Result<Reply, Error> {
-    router.query(broker, MIRROR_TAG, query, "could not describe mirrors").await?.ok_or_else(|| {
+    router.query(broker, query, "could not describe mirrors").await?.ok_or_else(|| {
         Error::Usage(format!(
             "broker {broker} is Apache Kafka or an older Klamm: connect to the cluster that has the mirror"
         ))

@@ -1,13 +1,14 @@
 //! A tagged field of DescribeLogDirs, with which commands examine and repair the data of a broker. Both directions are JSON.
 
-use crate::client::{Connection, Error, Router, check};
+use crate::client::query::{self, Permission, Query as _, typed_reply};
+use crate::client::security::{Operation, Resource};
+use crate::client::{Connection, Error, Router};
 use crate::partition::SetAsideOutline;
 use crate::runtime::WrongClock;
 use crate::storage::{ReadCursor, SetAsideKind, UnknownOutcomes};
 use crate::types::{Finding, Offset, TopicId};
-use crate::wire::extensions::{RECOVERY_TAG, json};
+use crate::wire::extensions::RECOVERY_TAG;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use kafka_protocol::messages::DescribeLogDirsRequest;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -143,15 +144,33 @@ impl TryFrom<String> for Batches {
     }
 }
 
+impl query::Query for Query {
+    const TAG: i32 = RECOVERY_TAG;
+    type Reply = Result<serde_json::Value, String>;
+
+    fn permission(&self) -> Permission<'_> {
+        match self {
+            Query::Findings | Query::List => Permission::On(Operation::Describe, Resource::Cluster),
+            Query::Check(..) | Query::EarlierReplicas(..) | Query::Copy { .. } | Query::Compare { .. } => {
+                Permission::On(Operation::ClusterAction, Resource::Cluster)
+            }
+            Query::SkipDamage((topic, _), _) => Permission::AlterWithTopic(Operation::Delete, topic),
+            Query::PutBack { partition: (topic, _), .. } => Permission::AlterWithTopic(Operation::Write, topic),
+            Query::Read { name, .. } => Permission::AlterWithSetAside(Operation::Read, name),
+            Query::Remove(name) | Query::KeepAsSpare(name) => Permission::AlterWithSetAside(Operation::Delete, name),
+        }
+    }
+}
+
 impl Query {
     /// Sends the query to a broker. `None` if that is Apache Kafka or an older Klamm.
     ///
     /// # Errors
     /// The broker does not respond, refuses the query, or has failed.
     pub async fn ask<T: DeserializeOwned>(&self, router: &Router, broker: i32) -> Result<Option<T>, Error> {
-        let reply: Option<Result<T, String>> =
-            router.query(broker, RECOVERY_TAG, self, &format!("broker {broker}")).await?;
-        reply.transpose().map_err(Error::Usage)
+        let peer = format!("broker {broker}");
+        let reply = router.query(broker, self, &peer).await?;
+        reply.map(|reply| typed_reply(reply.map_err(Error::Usage)?, &peer)).transpose()
     }
 
     /// The same on a connection.
@@ -159,11 +178,8 @@ impl Query {
     /// # Errors
     /// As [`ask`](Query::ask).
     pub async fn ask_on<T: DeserializeOwned>(&self, connection: &mut Connection) -> Result<Option<T>, Error> {
-        let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
-        let response = connection.ask(|_| request.with_unknown_tagged_field(RECOVERY_TAG, json::encode(self))).await?;
-        check(response.error_code, None, "the findings of the broker")?;
-        json::decode::<Result<T, String>>(&response.unknown_tagged_fields, RECOVERY_TAG)
-            .transpose()
-            .map_err(Error::Usage)
+        let response = connection.ask(|_| self.to_request()).await?;
+        let reply = Query::read_reply(&response, connection.address(), "the findings of the broker")?;
+        reply.map(|reply| typed_reply(reply.map_err(Error::Usage)?, connection.address())).transpose()
     }
 }

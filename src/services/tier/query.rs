@@ -2,6 +2,8 @@
 
 use super::cut::{Progress, Step};
 use super::report::Report;
+use crate::client::query::{self, Permission};
+use crate::client::security::{Operation, Resource};
 use crate::client::{Error, Router};
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicId};
 use crate::wire::extensions::TIER_TAG;
@@ -44,12 +46,27 @@ pub enum Reply {
     Failed(String),
 }
 
+impl query::Query for Query {
+    const TAG: i32 = TIER_TAG;
+    type Reply = Reply;
+
+    fn permission(&self) -> Permission<'_> {
+        match self {
+            Query::Report => Permission::DescribeOrClusterAction,
+            Query::Vouch { .. } | Query::Cut(_) => Permission::On(Operation::ClusterAction, Resource::Cluster),
+            Query::Flush | Query::PreviewClaim | Query::Claim | Query::Replace { .. } => {
+                Permission::On(Operation::Alter, Resource::Cluster)
+            }
+        }
+    }
+}
+
 /// Sends a query to a broker.
 ///
 /// # Errors
 /// The broker does not respond, refuses the query, has no bucket, or has failed.
 pub async fn ask(router: &Router, broker: i32, query: Query) -> Result<Reply, Error> {
-    match router.query(broker, TIER_TAG, &query, "could not access the bucket").await? {
+    match router.query(broker, &query, "could not access the bucket").await? {
         Some(Reply::Failed(cause)) => Err(Error::Usage(cause)),
         Some(reply) => Ok(reply),
         None => {

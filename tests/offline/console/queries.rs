@@ -1,5 +1,6 @@
 //! Klamm's own requests, which travel in DescribeLogDirs: their bytes and their permissions.
 
+use crate::console::permissions::{AUTHORIZER, allow};
 use crate::console::start;
 use crate::support::batch::Batch;
 use crate::support::raw::Client;
@@ -8,7 +9,11 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::DescribeLogDirsRequest;
 use serde_json::Value;
 
+const MIRROR: i32 = 10_030;
+const TIER: i32 = 10_040;
 const RECOVERY: i32 = 10_050;
+const SCHEMA_APPEND: i32 = 10_061;
+const APPLICATIONS: i32 = 10_070;
 
 /// The reply, which is null if the response has none.
 fn ask(client: &mut Client, tag: i32, query: &'static str) -> Result<Value, ResponseError> {
@@ -29,4 +34,53 @@ fn findings_tell_a_missing_key_from_other_invalid_records() {
     assert_eq!(refused.error_code, ResponseError::InvalidRecord.code());
     let findings = ask(&mut client, RECOVERY, r#""Findings""#).unwrap().to_string();
     assert!(findings.contains("the topic is compacted, and a record has no key"), "{findings}");
+}
+
+/// Queries, each with the operations on the cluster that permit it. Alter includes Describe.
+const PERMISSIONS: &[(i32, &str, &[&str])] = &[
+    (MIRROR, r#""Reports""#, &["Describe", "Alter"]),
+    (MIRROR, r#"{"Check": "unknown"}"#, &["Alter"]),
+    (MIRROR, "no JSON", &["Describe", "Alter"]),
+    (TIER, r#""Report""#, &["Describe", "Alter", "ClusterAction"]),
+    (TIER, r#""Flush""#, &["Alter"]),
+    (TIER, r#"{"Cut": "Inspect"}"#, &["ClusterAction"]),
+    (RECOVERY, r#""Findings""#, &["Describe", "Alter"]),
+    (RECOVERY, r#"{"Check": [["open", 0], 0]}"#, &["ClusterAction"]),
+    (RECOVERY, r#"{"Remove": "unknown"}"#, &["Alter"]),
+    (RECOVERY, PUT_BACK, &["Alter"]),
+    (SCHEMA_APPEND, "no JSON", &["ClusterAction"]),
+    (APPLICATIONS, r#""Clients""#, &["Describe", "Alter"]),
+    (APPLICATIONS, r#""TroubledGroups""#, &["Create", "Describe", "Alter", "ClusterAction"]),
+];
+const PUT_BACK: &str = r#"{"PutBack": {"partition": ["open", 0], "topic_id": null, "batches": ""}}"#;
+
+#[test]
+fn each_query_needs_its_permission() {
+    for operation in ["Create", "Describe", "Alter", "ClusterAction"] {
+        let bucket = tempfile::tempdir().unwrap();
+        let (broker, operator) = start(&format!(
+            "[kafka]\n{AUTHORIZER}\n\"allow.everyone.if.no.acl.found\" = \"true\"\n[tier]\nurl = \"file://{}\"",
+            bucket.path().display()
+        ));
+        let mut client = Client::connect(broker.address());
+        allow(&operator, "ANONYMOUS", operation, "Cluster", "");
+        for (tag, query, permitting) in PERMISSIONS {
+            let reply = ask(&mut client, *tag, query);
+            let is_refused = reply == Err(ResponseError::ClusterAuthorizationFailed);
+            assert_eq!(is_refused, !permitting.contains(&operation), "{operation}, {query}: {reply:?}");
+        }
+    }
+}
+
+#[test]
+fn queries_about_a_topic_or_a_group_need_a_permission_for_it() {
+    let (broker, operator) = start(&format!("[kafka]\n{AUTHORIZER}\n\"allow.everyone.if.no.acl.found\" = \"true\""));
+    let mut client = Client::connect(broker.address());
+    for kind in ["Topic", "Group"] {
+        allow(&operator, "another", "All", kind, "");
+    }
+    assert_eq!(ask(&mut client, RECOVERY, PUT_BACK), Err(ResponseError::TopicAuthorizationFailed));
+    assert_eq!(ask(&mut client, APPLICATIONS, r#"{"Group": "open"}"#), Err(ResponseError::GroupAuthorizationFailed));
+    assert_eq!(ask(&mut client, RECOVERY, r#""Unknown""#), Err(ResponseError::InvalidRequest));
+    assert_eq!(ask(&mut client, TIER, r#""Report""#), Ok(Value::Null), "the broker has no bucket");
 }

@@ -5,8 +5,7 @@
 //! * tags begin at 10,000, because Apache Kafka numbers its own from 0. Within an API, a tag has one meaning;
 //! * a sender works with a receiver that skips the field, as Apache Kafka and earlier versions of Klamm do.
 //!
-//! A *query* is a field that turns DescribeLogDirs into another request. `Router::query` sends it, and `server/api/cluster/queries.rs`
-//! answers it.
+//! A *query* is a field that turns DescribeLogDirs into another request. The trait `Query` in `client/query.rs` describes it.
 
 pub mod failed_links;
 pub mod founding;

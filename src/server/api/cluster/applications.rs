@@ -6,18 +6,17 @@ use crate::clients::origins;
 use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, QUOTED_BYTES_MAX, shortened};
-use crate::wire::ErrorCode;
 use crate::wire::extensions::json;
+use bytes::Bytes;
 use klamm_services::applications::query::{Backlog, Query};
 use klamm_services::applications::{backlogs, dead_letter_topics, report};
 use std::collections::BTreeSet;
 use std::sync::Weak;
 
-pub(super) async fn answer(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<Vec<u8>, ErrorCode> {
+pub(super) async fn answer(services: &Services, call: &Call<'_>, query: Query) -> Bytes {
     let now = services.clock.steady();
-    let reply = match serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)? {
+    match query {
         Query::Group(id) => {
-            call.authorize(Operation::Describe, Resource::Group(&id))?;
             let (id, admin) = (GroupId::from(id.as_str()), Admin::new(services.router.clone()));
             let mut report = report(&id, &services.groups, &services.progress, (&admin, now)).await;
             let is_visible = |topic: &str| call.allows(Operation::Describe, Resource::Topic(topic));
@@ -38,15 +37,13 @@ pub(super) async fn answer(services: &Services, call: &Call<'_>, query: &[u8]) -
             json::encode(&Vec::from_iter(topics))
         }
         Query::Clients => {
-            call.authorize(Operation::Describe, Resource::Cluster)?;
             let mut origins = origins(&services.clients.all());
             for software in origins.iter_mut().filter_map(|(origin, _)| origin.software.as_mut()) {
                 software.truncate(shortened(software, QUOTED_BYTES_MAX).len());
             }
             json::encode(&origins)
         }
-    };
-    Ok(reply.into())
+    }
 }
 
 async fn visible_backlogs(services: &Services, call: &Call<'_>) -> Vec<Backlog> {

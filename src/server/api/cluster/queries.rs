@@ -1,15 +1,18 @@
-//! Answers the queries of [`extensions`](crate::wire::extensions), which travel in DescribeLogDirs. Both directions are JSON.
+//! Answers Klamm's own [queries](Query), which travel in DescribeLogDirs.
+//!
+//! Invariant: a service gets a query only from [`admit`], which has checked its permission. The console's query for a report is the
+//! exception: it is never refused, but handled as an ordinary DescribeLogDirs.
 
 use super::{applications, schemas};
 use crate::api::{Call, Services};
+use crate::client::query::{Permission, Query};
 use crate::mirror::query as mirror;
 use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
-use crate::tier::{Tier, query as tier};
 use crate::types::Finding;
 use crate::wire::ErrorCode;
 use crate::wire::extensions::{
-    APPLICATIONS_TAG, MIRROR_TAG, RECOVERY_TAG, REGISTRY_TAG, REPORT_TAG, SCHEMA_APPEND_TAG, TIER_TAG,
+    APPLICATIONS_TAG, MIRROR_TAG, RECOVERY_TAG, REGISTRY_TAG, REPORT_TAG, SCHEMA_APPEND_TAG, TIER_TAG, json,
 };
 use crate::wire::messages::DescribeLogDirsResponse;
 use bytes::Bytes;
@@ -18,6 +21,9 @@ use klamm_services::recovery::query as recovery;
 use std::collections::BTreeMap;
 use std::sync::Weak;
 
+/// The tags that [`dispatch`] answers.
+const TAGS: [i32; 6] = [TIER_TAG, RECOVERY_TAG, APPLICATIONS_TAG, REGISTRY_TAG, SCHEMA_APPEND_TAG, MIRROR_TAG];
+
 /// The response to the query among the tagged fields of a request. `None` if the request is to be handled as Apache Kafka would.
 pub(super) async fn answer(
     services: &Services,
@@ -25,27 +31,15 @@ pub(super) async fn answer(
     fields: &BTreeMap<i32, Bytes>,
 ) -> Option<DescribeLogDirsResponse> {
     let response = DescribeLogDirsResponse::default();
-    let (tag, reply) = if let Some(query) = fields.get(&REPORT_TAG)
+    if let Some(query) = fields.get(&REPORT_TAG)
         && let Some(report) = report(services, call, query.clone()).await
     {
-        (REPORT_TAG, Ok(report))
-    } else if let Some(query) = fields.get(&TIER_TAG) {
-        let Some(bucket) = services.tier.get() else { return Some(response) };
-        (TIER_TAG, Box::pin(describe_bucket(bucket, call, query)).await)
-    } else if let Some(query) = fields.get(&RECOVERY_TAG) {
-        (RECOVERY_TAG, Box::pin(recover(services, call, query)).await)
-    } else if let Some(query) = fields.get(&APPLICATIONS_TAG) {
-        (APPLICATIONS_TAG, Box::pin(applications::answer(services, call, query)).await)
-    } else if let Some(query) = fields.get(&REGISTRY_TAG) {
-        let Some(registry) = services.registry.get().and_then(Weak::upgrade) else { return Some(response) };
-        (REGISTRY_TAG, schemas::call(registry, call, query).await)
-    } else if let Some(query) = fields.get(&SCHEMA_APPEND_TAG) {
-        (SCHEMA_APPEND_TAG, Box::pin(schemas::append(services, call, query)).await)
-    } else {
-        (MIRROR_TAG, describe_mirrors(services, call, fields.get(&MIRROR_TAG)?).await)
-    };
-    Some(match reply {
-        Ok(reply) => response.with_unknown_tagged_field(tag, reply.into()),
+        return Some(response.with_unknown_tagged_field(REPORT_TAG, report.into()));
+    }
+    let (tag, field) = TAGS.into_iter().find_map(|tag| Some((tag, fields.get(&tag)?)))?;
+    Some(match Box::pin(dispatch(services, call, tag, field)).await {
+        Ok(Some(reply)) => response.with_unknown_tagged_field(tag, reply),
+        Ok(None) => response,
         Err(code) => response.with_error_code(code.code()),
     })
 }
@@ -57,26 +51,50 @@ async fn report(services: &Services, call: &Call<'_>, query: Bytes) -> Option<Ve
     on_blocking_pool(move || reporter.report(&query)).await
 }
 
-async fn describe_bucket(bucket: &Tier, call: &Call<'_>, query: &[u8]) -> Result<Vec<u8>, ErrorCode> {
-    let query = serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)?;
-    let operation = match query {
-        tier::Query::Report if !call.allows(Operation::ClusterAction, Resource::Cluster) => Operation::Describe,
-        tier::Query::Report | tier::Query::Vouch { .. } | tier::Query::Cut(_) => Operation::ClusterAction,
-        tier::Query::Flush | tier::Query::PreviewClaim | tier::Query::Claim | tier::Query::Replace { .. } => {
-            Operation::Alter
+/// The reply of the service with this tag. `None` if this broker lacks the service.
+async fn dispatch(services: &Services, call: &Call<'_>, tag: i32, field: &[u8]) -> Result<Option<Bytes>, ErrorCode> {
+    Ok(Some(match tag {
+        TIER_TAG => {
+            let Some(bucket) = services.tier.get() else { return Ok(None) };
+            json::encode(&bucket.answer(admit(services, call, field)?).await)
         }
-    };
-    call.authorize(operation, Resource::Cluster)?;
-    Ok(serde_json::to_vec(&bucket.answer(query).await).expect("a reply is valid JSON"))
+        RECOVERY_TAG => recover(services, call, admit(services, call, field)?).await?,
+        APPLICATIONS_TAG => applications::answer(services, call, admit(services, call, field)?).await,
+        REGISTRY_TAG => {
+            let Some(registry) = services.registry.get().and_then(Weak::upgrade) else { return Ok(None) };
+            let request = admit(services, call, field)?;
+            json::encode(&registry.answer_client(request, call.client.principal.clone(), call.client.peer).await)
+        }
+        SCHEMA_APPEND_TAG => json::encode(&schemas::append(services, admit(services, call, field)?).await?),
+        MIRROR_TAG => json::encode(&describe_mirrors(services, admit(services, call, field)?).await?),
+        _ => return Ok(None),
+    }))
 }
 
-async fn describe_mirrors(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<Vec<u8>, ErrorCode> {
-    call.authorize(Operation::Describe, Resource::Cluster)?;
-    let query = serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)?;
-    if let mirror::Query::Check(_) = query {
-        // It uses the mirror's login at the source.
-        call.authorize(Operation::Alter, Resource::Cluster)?;
+/// Parses a query, and checks that the client may send it.
+fn admit<Q: Query>(services: &Services, call: &Call<'_>, field: &[u8]) -> Result<Q, ErrorCode> {
+    let on_cluster = |operation| call.authorize(operation, Resource::Cluster);
+    Q::PREREQUISITE.map_or(Ok(()), on_cluster)?;
+    let query: Q = serde_json::from_slice(field).map_err(|_| ErrorCode::InvalidRequest)?;
+    match query.permission() {
+        Permission::None => {}
+        Permission::On(operation, resource) => call.authorize(operation, resource)?,
+        Permission::DescribeOrClusterAction if call.allows(Operation::ClusterAction, Resource::Cluster) => {}
+        Permission::DescribeOrClusterAction => on_cluster(Operation::Describe)?,
+        Permission::AlterWithTopic(operation, topic) => {
+            on_cluster(Operation::Alter)?;
+            call.authorize(operation, Resource::Topic(topic))?;
+        }
+        Permission::AlterWithSetAside(operation, name) => {
+            on_cluster(Operation::Alter)?;
+            let records = services.local_data(Vec::new()).set_aside(name)?;
+            call.authorize(operation, Resource::Topic(records.partition.topic.as_str()))?;
+        }
     }
+    Ok(query)
+}
+
+async fn describe_mirrors(services: &Services, query: mirror::Query) -> Result<mirror::Reply, ErrorCode> {
     let mut reply = services.mirrors.answer(&query).await;
     if let (mirror::Query::UsedIds(ids), mirror::Reply::UsedIds(used), Some(bucket)) =
         (&query, &mut reply, services.tier.get())
@@ -85,38 +103,18 @@ async fn describe_mirrors(services: &Services, call: &Call<'_>, query: &[u8]) ->
         let listed = bucket.topics().await.ok_or(ErrorCode::RequestTimedOut)?;
         used.extend(ids.iter().filter(|id| listed.contains(id)));
     }
-    Ok(serde_json::to_vec(&reply).expect("a reply is valid JSON"))
+    Ok(reply)
 }
 
-async fn recover(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<Vec<u8>, ErrorCode> {
-    use recovery::Query;
-    let query = serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)?;
-    let is_for_findings = matches!(query, Query::Findings) && call.allows(Operation::Describe, Resource::Cluster);
-    let local = services.local_data(if is_for_findings { visible_findings(services, call) } else { Vec::new() });
-    let on_cluster = |operation| call.authorize(operation, Resource::Cluster);
-    let on_topic = |operation, topic: &str| {
-        on_cluster(Operation::Alter).and_then(|()| call.authorize(operation, Resource::Topic(topic)))
-    };
-    let on_records = |operation, name| {
-        on_cluster(Operation::Alter)?;
-        on_topic(operation, local.set_aside(name)?.partition.topic.as_str())
-    };
-    match &query {
-        Query::Findings | Query::List => on_cluster(Operation::Describe)?,
-        Query::Check(..) | Query::EarlierReplicas(..) | Query::Copy { .. } | Query::Compare { .. } => {
-            on_cluster(Operation::ClusterAction)?
-        }
-        Query::SkipDamage((topic, _), _) => on_topic(Operation::Delete, topic)?,
-        Query::PutBack { partition: (topic, _), .. } => on_topic(Operation::Write, topic)?,
-        Query::Read { name, .. } => on_records(Operation::Read, name)?,
-        Query::Remove(name) | Query::KeepAsSpare(name) => on_records(Operation::Delete, name)?,
-    }
-    let reopens_log = matches!(query, Query::SkipDamage(..));
-    let reply = local.answer(query).await?;
+async fn recover(services: &Services, call: &Call<'_>, query: recovery::Query) -> Result<Bytes, ErrorCode> {
+    let findings =
+        if matches!(query, recovery::Query::Findings) { visible_findings(services, call) } else { Vec::new() };
+    let reopens_log = matches!(query, recovery::Query::SkipDamage(..));
+    let reply = services.local_data(findings).answer(query).await?;
     if reopens_log {
         services.after_repair()().await;
     }
-    Ok(reply.into())
+    Ok(reply)
 }
 
 fn visible_findings(services: &Services, call: &Call<'_>) -> Vec<Finding> {

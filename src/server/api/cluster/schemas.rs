@@ -1,34 +1,22 @@
-//! Answers the queries of the schema registry.
+//! Appends the schema registry's records to `_schemas`, if the log still ends where the registry expects.
 
-use crate::api::{Call, SchemaRegistry, Services};
+use crate::api::Services;
 use crate::partition::{Acks, AppendError, LeaderBatch};
 use crate::record::{BatchBuilder, BatchInfo};
 use crate::runtime::on_blocking_pool;
-use crate::security::{Operation, Resource};
 use crate::types::{Offset, PartitionIndex};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::schemas::{Appended, ConditionalAppend, SCHEMAS_TOPIC};
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(4);
 
-pub(super) async fn call(
-    registry: Arc<dyn SchemaRegistry>,
-    call: &Call<'_>,
-    query: &[u8],
-) -> Result<Vec<u8>, ErrorCode> {
-    let request = serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)?;
-    let reply = registry.answer_client(request, call.client.principal.clone(), call.client.peer).await;
-    Ok(serde_json::to_vec(&reply).expect("a reply is valid JSON"))
-}
-
-pub(super) async fn append(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<Vec<u8>, ErrorCode> {
-    call.authorize(Operation::ClusterAction, Resource::Cluster)?;
-    let request = serde_json::from_slice(query).ok().filter(|request: &ConditionalAppend| !request.records.is_empty());
-    let reply = append_at_end(services, request.ok_or(ErrorCode::InvalidRequest)?).await;
-    Ok(serde_json::to_vec(&reply).expect("a reply is valid JSON"))
+pub(super) async fn append(services: &Services, request: ConditionalAppend) -> Result<Appended, ErrorCode> {
+    if request.records.is_empty() {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    Ok(append_at_end(services, request).await)
 }
 
 async fn append_at_end(
