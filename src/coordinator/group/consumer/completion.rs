@@ -1,6 +1,6 @@
 //! The result of an operation on a consumer group, and what follows the append of its records.
 
-use super::member::AssignmentAck;
+use super::delivery::Delivery;
 use super::record::ConsumerGroupRecord;
 use crate::group::classic::StoredGroup;
 use crate::runtime::result::CoordinatorResult;
@@ -21,7 +21,7 @@ pub enum ConsumerGroupCompletion {
 #[derive(Debug)]
 pub enum SessionRenewal {
     /// The member stays in the group.
-    Heartbeat { member: MemberId, ack: AssignmentAck, has_reported: bool, waits: u8 },
+    Heartbeat { member: MemberId, delivery: Delivery, waits: u8 },
     /// A static member has left and will return.
     TemporaryLeave { member: MemberId },
 }

@@ -3,15 +3,13 @@
 //! When a response was lost, Kafka may fence the member that repeats its request. Here the member may repeat it with the previous epoch,
 //! even without its partitions, and gets its assignment again.
 //!
-//! Clients report their partitions only after a change. One that has never adopted a partition would see none in its revocation, and never
-//! confirm that. So a revocation waits for some heartbeats if the member may lack the partition.
-//!
 //! Source: `GroupMetadataManager.consumerGroupHeartbeat`.
 
 use super::assignment::{CurrentAssignment, MemberState, Reconciliation};
 use super::completion::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRenewal};
+use super::delivery::{Delivery, DeliveryEvent, MemberReport};
 use super::draft::{Changed, Draft};
-use super::member::{AssignmentAck, ConsumerMember};
+use super::member::ConsumerMember;
 use super::record::{
     ClassicMember, ConsumerGroupRecord, ResolvedExpression, SubscribedTopics, Subscription, member_tombstones,
 };
@@ -28,11 +26,6 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
-
-/// A member acknowledges nothing if it had its assignment before the group was loaded, so the wait must end.
-const WAITS_FOR_ACK: u8 = 4;
-/// A member may be unable to adopt a partition, such as one of a deleted topic.
-const WAITS_FOR_ADOPTION: u8 = 16;
 
 /// The member that sends a request.
 pub(super) struct Requester<'a> {
@@ -152,8 +145,9 @@ impl ConsumerGroup {
 
         let before = from.known.map(|known| &known.current);
         let joins = request.action == HeartbeatAction::Join;
-        let would_miss_revocation =
-            !joins && before.is_some_and(|before| before.looks_unchanged(epoch, request.owned.as_ref()));
+        let owned = request.owned.as_ref();
+        let report = MemberReport { epoch, owned };
+        let would_miss_revocation = !joins && before.is_some_and(|before| before.looks_unchanged(epoch, owned));
         let current = match before {
             // A returning member keeps its partitions, but has not confirmed any epoch.
             Some(current) if from.former.is_some() => {
@@ -164,17 +158,20 @@ impl ConsumerGroup {
             Some(current) => Cow::Borrowed(current),
             None => Cow::Owned(CurrentAssignment::default()),
         };
-        let has_reported = from.former.is_none()
-            && !would_miss_revocation
-            && from.known.is_some_and(|known| known.has_reported(request));
+        let mut delivery = from.known.map_or_else(Delivery::default, |known| known.delivery);
+        if from.former.is_some() || would_miss_revocation {
+            delivery = delivery.after(DeliveryEvent::MayLackOne);
+        } else if before.zip(owned).is_some_and(|(before, owned)| before.is_part_of(owned)) {
+            delivery = delivery.after(DeliveryEvent::OwnsAll);
+        }
         let mut waits = 0;
         let next = if current.is_reconciled(target_epoch) && !has_new_topics {
             current
         } else {
             let topics = draft.subscribed_topics(&subscription.subscribed, cx.image);
             let target = subscribed_part(&target, &topics);
-            let owned = request.owned.as_ref();
             let (target, confirmed) = (&*target, epoch);
+            let has_reported = delivery.owns_all();
             let to =
                 Reconciliation { epoch: target_epoch, target, owned, confirmed, has_new_topics, joins, has_reported };
             let is_free = |topic, index| {
@@ -183,8 +180,8 @@ impl ConsumerGroup {
             };
             let next = current.reconcile(&to, is_free);
             let begins_revocation = current.revoking.is_empty() && !next.revoking.is_empty();
-            match from.known.filter(|_| begins_revocation && !has_reported && !joins) {
-                Some(known) if known.waits < waits_before_revocation(request, epoch, known, &next) => {
+            match from.known.filter(|_| begins_revocation && !joins) {
+                Some(known) if !delivery.may_revoke(report, (&known.current, &next), known.waits) => {
                     waits = known.waits + 1;
                     current
                 }
@@ -193,12 +190,14 @@ impl ConsumerGroup {
         };
         let has_changed = before.is_none_or(|before| *before != *next);
         let gets_partitions = if joins {
-            request.owned.as_ref().is_none_or(|owned| !next.is_part_of(owned))
+            owned.is_none_or(|owned| !next.is_part_of(owned))
         } else {
             has_changed && before.is_some_and(|before| next.has_more_than(before))
         };
-        let has_reported = has_reported && !gets_partitions;
-        let ack = ack_after(request, epoch, from.known, &next);
+        if gets_partitions {
+            delivery = delivery.after(DeliveryEvent::MayLackOne);
+        }
+        let delivery = delivery.after_step(report, before, &next);
         let is_full_request = request.rebalance_timeout.is_some()
             && (request.topics.is_some() || request.expression.is_some())
             && request.owned.is_some();
@@ -210,7 +209,7 @@ impl ConsumerGroup {
             }
         };
         let interval = cx.times.heartbeat_interval;
-        let sends_assignment = joins || is_full_request || ack != AssignmentAck::Received;
+        let sends_assignment = joins || is_full_request || delivery.awaited().is_some();
         let reply = HeartbeatReply {
             member_id: from.id.clone(),
             epoch: next.epoch,
@@ -221,7 +220,7 @@ impl ConsumerGroup {
             debug!(group = %self.id, member = %from.id, member_epoch = %next.epoch, state = ?next.state, "updated member assignment");
             records.push(ConsumerGroupRecord::Current(from.id.clone(), Some(next.into_owned())));
         }
-        let renewal = SessionRenewal::Heartbeat { member: from.id, ack, has_reported, waits };
+        let renewal = SessionRenewal::Heartbeat { member: from.id, delivery, waits };
         Ok(CoordinatorResult { records, reply, completion: ConsumerGroupCompletion::Renewal(renewal) })
     }
 
@@ -340,47 +339,6 @@ impl ConsumerGroup {
             _ => None,
         };
         records.iter().rev().find_map(epoch).unwrap_or(self.epoch)
-    }
-}
-
-/// For how many heartbeats the revocation `next` may wait, if the member has not reported all its partitions.
-fn waits_before_revocation(
-    request: &HeartbeatRequest,
-    epoch: MemberEpoch,
-    member: &ConsumerMember,
-    next: &CurrentAssignment,
-) -> u8 {
-    // Even if it has received the assignment: librdkafka begins with one only after it has reported the previous one.
-    let sees_no_change = request.owned.as_ref() == Some(&next.partitions());
-    // Without a new epoch, a report from before the adoption would pass for the confirmation.
-    if sees_no_change || next.epoch == member.current.epoch {
-        return WAITS_FOR_ADOPTION;
-    }
-    if ack_after(request, epoch, Some(member), &member.current) == AssignmentAck::Received { 0 } else { WAITS_FOR_ACK }
-}
-
-/// What must still acknowledge the assignment `next`, after a heartbeat of a member that has confirmed `epoch`.
-fn ack_after(
-    request: &HeartbeatRequest,
-    epoch: MemberEpoch,
-    known: Option<&ConsumerMember>,
-    next: &CurrentAssignment,
-) -> AssignmentAck {
-    let has_new_partitions =
-        known.is_none_or(|known| known.current != *next && known.current.partitions() != next.partitions());
-    let is_acknowledged = match known.map_or(AssignmentAck::Epoch, |known| known.ack) {
-        AssignmentAck::Partitions => {
-            known.is_some_and(|known| known.current.epoch == epoch)
-                && request.owned.as_ref() == Some(&next.partitions())
-        }
-        AssignmentAck::Epoch => epoch == next.epoch,
-        AssignmentAck::Received => true,
-    };
-    match known {
-        _ if has_new_partitions && epoch != next.epoch => AssignmentAck::Epoch,
-        _ if has_new_partitions => AssignmentAck::Partitions,
-        Some(known) if !is_acknowledged => known.ack,
-        _ => AssignmentAck::Received,
     }
 }
 

@@ -18,6 +18,7 @@ mod classic;
 mod commit;
 mod completion;
 mod convert;
+mod delivery;
 mod describe;
 mod draft;
 mod heartbeat;
@@ -40,7 +41,8 @@ use super::modern::{ModernGroup, Variant};
 use crate::metadata::ClusterImage;
 use crate::types::{MemberEpoch, MemberId, Offset, PartitionIndex, TopicId, TopicName};
 use assignment::CurrentAssignment;
-use member::{AssignmentAck, ConsumerMember};
+use delivery::{DeliveryEvent, Receipt};
+use member::ConsumerMember;
 use record::{ConsumerGroupRecord, ResolvedExpression, SubscribedTopics, Subscription};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -180,25 +182,30 @@ impl ConsumerGroup {
     /// Ends a member's request after its records have been applied.
     pub fn complete(&mut self, renewal: SessionRenewal, cx: &ConsumerGroupContext<'_>) {
         match renewal {
-            SessionRenewal::Heartbeat { member, ack, has_reported, waits } => {
+            SessionRenewal::Heartbeat { member, delivery, waits } => {
                 if let Some(member) = self.members.get_mut(&member) {
-                    (member.reported_all, member.waits) = (has_reported, waits);
+                    member.delivery = delivery;
+                    member.waits = waits;
                 }
-                self.renew_session(&member, ack, cx);
+                self.renew_session(&member, cx);
                 self.follow_metadata(cx);
             }
-            SessionRenewal::TemporaryLeave { member } => self.renew_session(&member, AssignmentAck::default(), cx),
+            SessionRenewal::TemporaryLeave { member } => {
+                if let Some(member) = self.members.get_mut(&member) {
+                    member.delivery = member.delivery.after(DeliveryEvent::Changed(Receipt::Partitions));
+                }
+                self.renew_session(&member, cx);
+            }
         }
     }
 
-    fn renew_session(&mut self, id: &MemberId, ack: AssignmentAck, cx: &ConsumerGroupContext<'_>) {
+    fn renew_session(&mut self, id: &MemberId, cx: &ConsumerGroupContext<'_>) {
         if let Some(member) = self.members.get_mut(id) {
             let expires_at = cx.now.instant + member.session_timeout(&cx.times);
             if member.current.revoking.is_empty() {
                 member.revokes_by = None;
             }
             member.expires_at = Some(expires_at);
-            member.ack = ack;
             let is_classic = member.classic().is_some();
             self.schedule(expires_at);
             if is_classic && self.members.values().all(|member| member.classic().is_some()) {

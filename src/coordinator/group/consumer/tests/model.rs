@@ -108,7 +108,9 @@ fn check_alone(clients: &BTreeMap<String, Client>, seed: u64) {
 /// Checks that a member reads its partitions if the group counts on that. Otherwise it may never confirm their revocation.
 fn check_reports(world: &World, clients: &BTreeMap<String, Client>, seed: u64) {
     for (id, client) in clients.iter().filter(|(_, client)| client.is_in) {
-        let Some(member) = world.group.members.get(id.as_str()).filter(|member| member.reported_all) else { continue };
+        let Some(member) = world.group.members.get(id.as_str()).filter(|member| member.delivery.owns_all()) else {
+            continue;
+        };
         let is_read =
             |(topic, all): (&TopicId, &BTreeSet<_>)| client.reads.get(topic).is_some_and(|own| all.is_subset(own));
         let assigned = member.current.partitions();
