@@ -10,8 +10,9 @@
 //!
 //! Invariants:
 //! * A partition that a member owns or is revoking belongs to no other member.
-//! * A revocation is complete when the member confirms it in the epoch that requested it. As in Kafka, the member keeps its epoch until
-//!   then, but only if it has reported its partitions. Otherwise, a report without them may mean that it is about to read them.
+//! * A revocation is complete when the member confirms it in the epoch that requested it. As in Kafka, a member that has reported its
+//!   partitions keeps its epoch until then. Any other member gets a new epoch, because a report without the revoked partitions could also
+//!   mean that it has yet to adopt them.
 //!
 //! Source: `CurrentAssignmentBuilder`, `ConsumerGroupMember`.
 
@@ -78,18 +79,18 @@ impl Default for CurrentAssignment {
     }
 }
 
-/// The target of a member, and what its heartbeat says.
+/// A member's target assignment, and the facts from its heartbeat.
 pub(super) struct Reconciliation<'a> {
     pub epoch: MemberEpoch,
     /// The target assignment, without topics that the member no longer subscribes to.
     pub target: &'a Partitions,
-    /// The partitions that the member says it owns; `None` if it does not say.
+    /// The partitions that the member reports as owned; `None` if the heartbeat omits them.
     pub owned: Option<&'a Partitions>,
     /// The epoch that the member has confirmed.
     pub confirmed: MemberEpoch,
     /// The member has changed its subscription.
     pub has_new_topics: bool,
-    /// The member is joining: it owns what it says, and nothing that it was assigned before.
+    /// The member is joining, so it owns only the partitions that it reports, whatever it was assigned before.
     pub joins: bool,
     /// The member has reported that it owns all partitions that it was assigned.
     pub has_reported: bool,
@@ -122,7 +123,7 @@ impl CurrentAssignment {
         self.held().all(|(topic, index)| owned.get(&topic).is_some_and(|all| all.contains(&index)))
     }
 
-    /// Whether the member has got a partition since `before`, even one that it was revoking then.
+    /// Whether this assignment adds a partition to `before`. A partition that was being revoked counts as added.
     pub(super) fn has_more_than(&self, before: &CurrentAssignment) -> bool {
         let had = |topic, index| before.assigned.get(topic).is_some_and(|all| all.contains_key(index));
         self.assigned.iter().any(|(topic, all)| all.keys().any(|index| !had(topic, index)))
@@ -133,12 +134,13 @@ impl CurrentAssignment {
         self.assigned.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect()
     }
 
-    /// Whether a member that has not confirmed the epoch of this revocation owns just what it leaves.
+    /// Whether the member would not notice this revocation: it has not confirmed its epoch, and already owns exactly the partitions that
+    /// remain.
     pub(super) fn looks_unchanged(&self, confirmed: MemberEpoch, owned: Option<&Partitions>) -> bool {
         !self.revoking.is_empty() && confirmed != self.epoch && owned == Some(&self.partitions())
     }
 
-    /// Assigns the partitions of the revocation again, so that it can begin anew.
+    /// Takes the revocation back, so that it can begin again after the member has adopted its partitions.
     pub(super) fn without_revocation(&self) -> CurrentAssignment {
         let mut assigned = self.assigned.clone();
         for (topic, partitions) in &self.revoking {

@@ -94,7 +94,7 @@ impl ConsumerGroup {
     }
 
     /// Returns the current assignment of a classic member. If there is a newer target, the next heartbeat asks the member to join again.
-    /// Kafka does that here, so the member reads nothing for as long as others join and leave.
+    /// Kafka already asks in this response, so its members read nothing while others keep joining and leaving.
     ///
     /// # Errors
     /// The member is unknown, fenced, in another epoch, or uses another protocol.
@@ -153,7 +153,7 @@ impl ConsumerGroup {
         if must_join { Err(GroupError::RebalanceInProgress) } else { Ok(()) }
     }
 
-    /// The ids of members that leave. Administrators remove members of both protocols, static ones by their instance ids.
+    /// The ids of the members that leave. An administrator can remove members of either protocol, and names static ones by instance id.
     pub(crate) fn find_leavers(&self, leavers: &[LeavingMember]) -> Vec<Result<MemberId, GroupError>> {
         let find = |leaver: &LeavingMember| {
             let known = leaver.instance_id.as_ref().filter(|_| !leaver.member_id.is_some());

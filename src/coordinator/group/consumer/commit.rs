@@ -15,11 +15,11 @@ use crate::group::error::GroupError;
 use crate::types::{MemberEpoch, MemberId, PartitionIndex, TopicId};
 use std::cmp::Ordering;
 
-/// A member that commits offsets, and the partitions for which it may.
+/// A member that commits offsets, with the partitions that it may commit.
 pub enum Committer<'a> {
     /// All partitions, but offsets of partitions that other members read must not move backwards.
     Member { group: &'a ConsumerGroup, id: &'a MemberId, error: GroupError },
-    /// The partitions that a member has had since this epoch or longer.
+    /// Only partitions that the member got in this epoch or earlier.
     Since { current: &'a CurrentAssignment, epoch: MemberEpoch, error: GroupError },
 }
 
@@ -71,7 +71,7 @@ impl ConsumerGroup {
         self.members.get(id).is_some_and(|member| member.classic().is_none())
     }
 
-    /// Checks whether a client may fetch offsets. Only a client that names a member must be one.
+    /// Checks whether a client may fetch offsets. A request without a member id and an epoch is always allowed.
     pub fn admit_fetch(&self, id: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
         if !id.is_some() && epoch < MemberEpoch::FIRST {
             return Ok(());

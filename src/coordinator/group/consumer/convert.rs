@@ -2,8 +2,8 @@
 //!
 //! The first member with the consumer protocol upgrades a classic group. When the last one leaves, the group is downgraded.
 //!
-//! All members keep their partitions: the last assignment becomes the target and the current assignment. A partition that a member says it
-//! owns, but that is assigned to no member, is being revoked.
+//! All members keep their partitions: the last assignment becomes the target and the current assignment. If a member reports a partition
+//! that is assigned to no member, that partition counts as being revoked.
 //!
 //! Source: `ConsumerGroup.fromClassicGroup`, `ClassicGroup.fromConsumerGroup`.
 

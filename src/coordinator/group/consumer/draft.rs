@@ -117,7 +117,7 @@ impl<'a> Draft<'a> {
         unchanged.chain(self.changed)
     }
 
-    /// Computes a target assignment. Returns the records of what changes, and the part of the changed member.
+    /// Computes a target assignment. Returns the records for the changes, and the changed member's partitions.
     pub(super) fn assign(
         &self,
         epoch: MemberEpoch,

@@ -1,7 +1,7 @@
 //! Heartbeats: members join, change their subscriptions, and reconcile their assignments.
 //!
-//! When a response was lost, Kafka may fence the member that repeats its request. Here the member may repeat it with the previous epoch,
-//! even without its partitions, and gets its assignment again.
+//! If a response was lost, the member repeats its request with the previous epoch. Kafka may fence that member. Klamm accepts the request,
+//! even if it does not list the member's partitions, and sends the assignment again.
 //!
 //! Source: `GroupMetadataManager.consumerGroupHeartbeat`.
 
@@ -108,8 +108,8 @@ impl ConsumerGroup {
         self.find_member(id)
     }
 
-    /// Updates the subscription of a member that has confirmed `epoch`, the target assignment if necessary, and the member's current
-    /// assignment.
+    /// Updates the member's subscription, then the target assignment if necessary, and then the member's current assignment. `epoch` is
+    /// the one that the member has confirmed.
     pub(super) fn update_member(
         &self,
         request: &HeartbeatRequest,
@@ -267,8 +267,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// Increases the group epoch if subscriptions, topics or the assignor have changed, and computes a target assignment for it if that is due. Returns
-    /// the epoch of the current target assignment, and the part of the requesting member.
+    /// Increases the group epoch if subscriptions, topics or the assignor have changed, and computes a new target assignment when it is
+    /// due. Returns the epoch of the target assignment, and the requesting member's partitions in it.
     fn update_target(
         &self,
         draft: &Draft<'_>,
@@ -307,7 +307,7 @@ impl ConsumerGroup {
             topics = Some(found);
         }
         let own = draft.changed.and_then(|changed| changed.target.cloned()).unwrap_or_default();
-        // One assignment covers several changes in a row. A member that is alone need not wait for others.
+        // The interval lets one assignment cover several changes. The only member of a group gains nothing by waiting.
         let is_alone = draft.changed.is_some_and(|changed| {
             self.members.keys().all(|known| known == changed.id || draft.removed.contains(known))
         });

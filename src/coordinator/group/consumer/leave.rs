@@ -76,7 +76,7 @@ impl ConsumerGroup {
         records
     }
 
-    /// Returns the members that must be removed, none during a grace period.
+    /// Returns the members that have expired. During a grace period, no member expires.
     pub fn expire(&mut self, cx: &ConsumerGroupContext<'_>, grace_ends_at: Option<Instant>) -> Vec<MemberId> {
         let now = cx.now.instant;
         let expired = self.expired_members(now, grace_ends_at, |member| {

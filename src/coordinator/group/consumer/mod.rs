@@ -2,7 +2,7 @@
 //!
 //! When members, their subscriptions or the partitions of their topics change, the group epoch increases and the coordinator computes a
 //! target assignment for it. With each heartbeat a member takes the next [step](assignment) towards its target. When it reaches the
-//! target, it is in the epoch of the target, too.
+//! target, it gets the target's epoch.
 //!
 //! Invariants, beside those of a [`ModernGroup`]:
 //! * A partition has one reader: a member gets it only when no other member owns or is revoking it.
@@ -59,12 +59,12 @@ pub struct Consumer {
     readers: HashMap<(TopicId, PartitionIndex), MemberId>,
     /// The distinct subscriptions, and how many members have each.
     subscribed: BTreeMap<SubscribedTopics, usize>,
-    /// In how many of `subscribed` a topic is named.
+    /// For each topic, the number of subscriptions in `subscribed` that name it.
     topics: HashMap<Arc<str>, usize>,
     expressions: BTreeMap<Arc<str>, ResolvedExpression>,
-    /// The log contains a record of Kafka 4.0 about the group's topics.
+    /// Whether the log has the record in which Kafka 4.0 stored the group's topics.
     has_topics_record: bool,
-    /// The index of the metadata for which `topics_hash` is known to be right.
+    /// The metadata offset at which `topics_hash` was last checked.
     seen_metadata: Option<Offset>,
     /// The topic names with which `expressions` were resolved.
     seen_names: Option<Arc<BTreeMap<TopicId, TopicName>>>,
@@ -105,7 +105,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Gives the members that must revoke partitions their whole rebalance timeout from now on.
+    /// Restarts the rebalance timeout of each member that is revoking partitions.
     pub(crate) fn restart_revocations(&mut self, now: Instant) {
         for member in self.members.values_mut().filter(|member| member.revokes_by.is_some()) {
             member.revokes_by = member.subscription.as_ref().map(|subscription| now + subscription.rebalance_timeout);
@@ -179,7 +179,7 @@ impl ConsumerGroup {
         records
     }
 
-    /// Ends a member's request after its records have been applied.
+    /// Completes a member's request after its records have been applied.
     pub fn complete(&mut self, renewal: SessionRenewal, cx: &ConsumerGroupContext<'_>) {
         match renewal {
             SessionRenewal::Heartbeat { member, delivery, waits } => {
@@ -224,7 +224,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// The regular expressions that must be resolved before a heartbeat, including its own one.
+    /// The regular expressions to resolve before a heartbeat. `new` is the one in that heartbeat.
     pub(super) fn unresolved(&self, new: Option<&Arc<str>>, image: &ClusterImage) -> Vec<Arc<str>> {
         let new = new.filter(|new| !new.is_empty());
         let is_up_to_date = self.variant.seen_names.as_ref().is_some_and(|seen| Arc::ptr_eq(seen, image.names()));

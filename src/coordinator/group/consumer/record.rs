@@ -1,4 +1,4 @@
-//! The records of consumer groups in `__consumer_offsets`, byte by byte as Kafka writes them.
+//! The records of consumer groups in `__consumer_offsets`, with the same bytes as in Kafka.
 //!
 //! The keys are in the table of [`schema`](crate::group::schema).
 //!
@@ -67,7 +67,7 @@ pub struct ClassicMember {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResolvedExpression {
     pub topics: BTreeSet<Arc<str>>,
-    /// The index of the metadata.
+    /// The metadata offset at which the expression was resolved.
     pub version: i64,
     pub at: TimestampMs,
 }

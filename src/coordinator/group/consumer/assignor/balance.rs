@@ -6,8 +6,8 @@
 //!
 //! When no path is left, the largest load is as small as possible, then the second largest, and so on (an optimal semi-matching).
 //!
-//! Invariant: the largest load of the members that are not done never grows. A member with too many partitions to take another one stays
-//! so, which is why [`Group::lightest`] may miss that its load has fallen.
+//! Invariant: the largest load of the members that are not done never grows. So a member that is too loaded to take a partition never
+//! qualifies later, and [`Group::lightest`] need not notice when its load falls.
 
 use super::uniform::Group;
 use std::collections::BinaryHeap;

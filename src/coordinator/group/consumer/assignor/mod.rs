@@ -24,9 +24,9 @@ use std::collections::{BTreeMap, HashMap};
 /// An algorithm that distributes partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assignor {
-    /// Gives members equally many partitions, and moves as few as possible.
+    /// Gives all members the same number of partitions, and moves as few as possible.
     Uniform,
-    /// Gives members consecutive partitions, and the same ones of topics with equally many. Use it for joins.
+    /// Gives each member consecutive partitions, with the same numbers in topics of equal size. Use it for joins.
     Range,
 }
 

@@ -5,7 +5,7 @@ use crate::types::TopicId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A member, as far as it matters for its assignment.
+/// The properties of a member that affect its assignment.
 #[derive(Clone, Debug)]
 pub struct Subscriber {
     /// The instance id of a static member.

@@ -1,4 +1,4 @@
-//! The assignor `uniform`: members get equally many partitions, and as few as possible move.
+//! The assignor `uniform`: all members get the same number of partitions, and as few as possible move.
 //!
 //! 1. Members keep the partitions of topics that they still subscribe to.
 //! 2. Free partitions go to the subscriber with the fewest, topic by topic. Topics with the most partitions for each subscriber come first,
