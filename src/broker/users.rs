@@ -1,17 +1,20 @@
 //! Initial users of a broker. Without one, nobody could log in to create others.
 //!
-//! Invariants: existing SCRAM users keep their password, whatever the file contains, and no message contains a password.
+//! Invariants:
+//! * existing SCRAM users keep their password, whatever the file contains;
+//! * a deleted user is not created with a password that it had, or that the file had for it while it existed;
+//! * no message contains a password.
 
 use super::Error;
 use crate::config::{BrokerConfig, ClientAuth, Listener, Password, Providers, SaslMechanism, read_text};
-use crate::kraft::controller::{self, Controller, ScramChange};
-use crate::metadata::{ClusterImage, ScramMechanism};
-use crate::runtime::logging::{info, warn};
-use crate::runtime::spawn_blocking;
-use crate::security::sasl::scram::{derive_credential, is_password};
+use crate::kraft::controller::{self, Controller};
+use crate::metadata::{ClusterImage, OldPassword, ScramMechanism};
+use crate::runtime::logging::{debug, info, warn};
+use crate::runtime::{on_blocking_pool, spawn};
+use crate::security::sasl::scram::{derive, derive_credential, is_password};
 use crate::security::{ListenerSecurity, Principal, unmatched_acls};
 use crate::server::api::NodeContext;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 /// Reads the file of initial users, if one is configured. It has a line `NAME:PASSWORD` for each user. Surrounding whitespace is ignored;
 /// lines that begin with `#` are comments.
@@ -40,47 +43,88 @@ fn parse(text: &str) -> Result<Vec<(String, Password)>, (usize, String)> {
     lines.map(user).collect()
 }
 
-/// Creates SCRAM credentials for the users that do not exist yet.
-pub(super) async fn create(controller: &Controller, users: Vec<(String, Password)>) -> Result<(), Error> {
-    create_missing(Ok(controller), controller.image(), users).await
+/// Creates SCRAM credentials for the users that do not exist, and were not deleted.
+pub(super) async fn create(controller: &Arc<Controller>, users: Vec<(String, Password)>) -> Result<(), Error> {
+    let image = controller.image();
+    create_missing(Ok(controller), &image, &users).await?;
+    if !users.is_empty() {
+        // Each comparison hashes a password thousands of times. Do this in the background, to avoid delaying the startup.
+        spawn(note_ignored_passwords(Arc::downgrade(controller), image, users));
+    }
+    Ok(())
 }
 
 /// As [`create`], on a running broker. One that forwards changes to its controllers only accepts users that exist.
 pub(super) async fn create_on_broker(context: &NodeContext, users: Vec<(String, Password)>) -> Result<(), Error> {
-    create_missing(context.controller(), context.image(), users).await
+    let image = context.image();
+    for (user, _) in with_other_passwords(&image, &users) {
+        warn_of_ignored_password(&user);
+    }
+    create_missing(context.controller(), &image, &users).await
 }
 
 async fn create_missing(
     controller: Result<&Controller, controller::Error>,
-    image: Arc<ClusterImage>,
-    users: Vec<(String, Password)>,
+    image: &ClusterImage,
+    users: &[(String, Password)],
 ) -> Result<(), Error> {
-    let (known, new): (Vec<_>, Vec<_>) = users.into_iter().partition(|(name, _)| image.scram_users.contains_key(name));
-    for (name, password) in new {
-        for mechanism in ScramMechanism::ALL {
-            let credential = Some(Ok(derive_credential(mechanism, &password.0)));
-            let change = ScramChange { user: name.clone(), mechanism: Some(mechanism), credential };
-            controller.clone()?.alter_scram_credentials(&[change]).await?;
-        }
-        info!(user = name, "created user from [security] first_users");
-    }
-    // Each comparison hashes a password thousands of times. Do this in the background, to avoid delaying the startup.
-    spawn_blocking(move || {
-        for user in with_other_passwords(&image, &known) {
+    for (user, password) in users.iter().filter(|(user, _)| !image.scram_users.contains_key(user)) {
+        if image.old_passwords(user).iter().any(|old| is_same(old, password)) {
             warn!(
                 user,
-                "ignoring the password in [security] first_users: the user already has another one. Change it with \
-                 klamm user set {user}, or remove the line"
+                "ignoring a deleted user in [security] first_users. Remove the line, or give it a new password to create \
+                 the user again"
             );
+            continue;
         }
-    });
+        let credentials = ScramMechanism::ALL.map(|mechanism| (mechanism, derive_credential(mechanism, &password.0)));
+        let [(mechanism, credential), _] = &credentials;
+        controller.clone()?.record_first_user(user, &OldPassword::new(*mechanism, credential), &credentials).await?;
+        info!(user, "created user from [security] first_users");
+    }
     Ok(())
 }
 
-/// The users whose current password differs from the one in the list.
-fn with_other_passwords<'a>(image: &ClusterImage, users: &'a [(String, Password)]) -> Vec<&'a str> {
-    let changed = users.iter().filter(|(name, password)| !is_password(image, name, &password.0));
-    changed.map(|(name, _)| name.as_str()).collect()
+/// Notes the passwords that existing users do not have. Otherwise, the unchanged file would bring such a user back after its deletion.
+async fn note_ignored_passwords(
+    controller: Weak<Controller>,
+    image: Arc<ClusterImage>,
+    users: Vec<(String, Password)>,
+) {
+    let ignored = on_blocking_pool(move || {
+        let with_note = |(user, password): (String, Password)| {
+            let is_noted = image.old_passwords(&user).first().is_some_and(|old| is_same(old, &password));
+            let mechanism = ScramMechanism::Sha256;
+            (user, (!is_noted).then(|| OldPassword::new(mechanism, &derive_credential(mechanism, &password.0))))
+        };
+        with_other_passwords(&image, &users).into_iter().map(with_note).collect::<Vec<_>>()
+    });
+    for (user, note) in ignored.await {
+        if let (Some(controller), Some(note)) = (controller.upgrade(), note)
+            && let Err(error) = controller.record_first_user(&user, &note, &[]).await
+        {
+            debug!(user, %error, "could not note a password of first_users; the next active controller does it");
+        }
+        warn_of_ignored_password(&user);
+    }
+}
+
+fn warn_of_ignored_password(user: &str) {
+    warn!(
+        user,
+        "ignoring the password in [security] first_users: the user already has another one. Change it with \
+         klamm user set {user}, or remove the line"
+    );
+}
+
+fn is_same(old: &OldPassword, password: &Password) -> bool {
+    *old == OldPassword::new(old.mechanism, &derive(old.mechanism, old.salt.clone(), old.iterations, &password.0))
+}
+
+/// The existing users whose current password differs from the one in the list.
+fn with_other_passwords(image: &ClusterImage, users: &[(String, Password)]) -> Vec<(String, Password)> {
+    let existing = users.iter().filter(|(name, _)| image.scram_users.contains_key(name));
+    existing.filter(|(name, password)| !is_password(image, name, &password.0)).cloned().collect()
 }
 
 /// Warns about listeners on which nobody can log in.
@@ -218,7 +262,7 @@ mod tests {
         let users = [("alice".to_owned(), [(ScramMechanism::Sha256, credential)].into())];
         image.scram_users = std::sync::Arc::new(users.into());
         let given = |password: &str| [("alice".to_owned(), Password(password.into()))];
-        assert_eq!(with_other_passwords(&image, &given("new")), ["alice"]);
+        assert_eq!(with_other_passwords(&image, &given("new")), given("new"));
         assert!(with_other_passwords(&image, &given("old")).is_empty());
     }
 }

@@ -61,7 +61,6 @@ impl ClusterController {
         let controller = opened.controller.clone();
         controller.set_restoring(self.restored.is_some());
         let mut leaders = controller.quorum().subscribe_leader();
-        let mut images = controller.quorum().subscribe();
         let mut registered_with = controller.quorum().leader().filter(|leader| leader.id == self.registration.id);
         if let Some(leader) = &registered_with {
             self.register(&controller, leader).await?;
@@ -70,15 +69,8 @@ impl ClusterController {
         supervisor.fail_with(async move {
             loop {
                 let is_new = |leader: &Option<Leader>| leader.is_some() && *leader != registered_with;
-                let new_leader = async { leaders.wait_for(is_new).await.ok().and_then(|leader| leader.clone()) };
-                let awaits_users = registered_with.is_some() && !self.first_users.is_empty();
-                let leader = tokio::select! {
-                    leader = new_leader => leader.expect("the quorum holds the sender"),
-                    Ok(()) = images.changed(), if awaits_users => {
-                        self.drop_created_users(&controller);
-                        continue;
-                    }
-                };
+                let leader = leaders.wait_for(is_new).await.ok().and_then(|leader| leader.clone());
+                let leader = leader.expect("the quorum holds the sender");
                 match self.register(&controller, &leader).await {
                     Ok(()) => registered_with = Some(leader),
                     Err(Error::Controller(error @ controller::Error::UnsupportedFeature { .. })) => {
@@ -95,7 +87,7 @@ impl ClusterController {
     }
 
     /// Registers this controller with a new leader. If that is this node, it first writes what a new cluster begins with.
-    async fn register(&mut self, controller: &Controller, leader: &Leader) -> Result<(), Error> {
+    async fn register(&mut self, controller: &Arc<Controller>, leader: &Leader) -> Result<(), Error> {
         let response = if leader.id == self.registration.id {
             // First, because the other controllers remove their marks once they have registered.
             if let Some(mark) = &self.restored
@@ -110,7 +102,6 @@ impl ClusterController {
         } else {
             self.others.ask(&leader.voter.address(), self.request(controller)).await.map_err(Error::Cluster)?
         };
-        self.drop_created_users(controller);
         if response.error_code != 0 {
             return Err(Error::Cluster(format!("the active controller returned {}", name_of(response.error_code))));
         }
@@ -124,12 +115,6 @@ impl ClusterController {
         if let Some(mark) = self.restored.take() {
             drop(spawn_blocking(move || mark.remove()));
         }
-    }
-
-    /// Removes the first users that exist, so that a later election does not bring them back after a deletion.
-    fn drop_created_users(&mut self, controller: &Controller) {
-        let image = controller.image();
-        self.first_users.retain(|(name, _)| !image.scram_users.contains_key(name));
     }
 
     fn request(&self, controller: &Controller) -> ControllerRegistrationRequest {

@@ -26,9 +26,16 @@ const STRING_BYTES_MAX: usize = i16::MAX as usize;
 /// # Errors
 /// [`Error::RequestTooLarge`].
 pub(super) fn check_size<T>(image: &ClusterImage, decision: Decision<T>) -> Result<Decision<T>, Error> {
-    let records = &decision.0;
-    let sizes = records.iter().map(|record| record.encode(image.metadata_version()).len());
-    if records.len() > RECORDS_MAX || sizes.sum::<usize>() > RECORD_BYTES_MAX {
+    if decision.0.len() > RECORDS_MAX {
+        return Err(Error::RequestTooLarge);
+    }
+    check_bytes(image, decision)
+}
+
+/// As [`check_size`], with any number of records.
+pub(super) fn check_bytes<T>(image: &ClusterImage, decision: Decision<T>) -> Result<Decision<T>, Error> {
+    let sizes = decision.0.iter().map(|record| record.encode(image.metadata_version()).len());
+    if sizes.sum::<usize>() > RECORD_BYTES_MAX {
         return Err(Error::RequestTooLarge);
     }
     Ok(decision)

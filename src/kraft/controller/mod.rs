@@ -393,14 +393,6 @@ impl Controller {
         self.decide_for_user(mode, |image| quotas::decide_quotas(image, &changes, &resolves)).await
     }
 
-    /// Changes SCRAM credentials. For each user, either all changes apply or none. Returns one result per user.
-    ///
-    /// # Errors
-    /// The quorum could not commit the change. Errors of a single user are in the result.
-    pub async fn alter_scram_credentials(&self, changes: &[ScramChange]) -> Result<Decided<AlteredScram>, Error> {
-        self.decide_for_user(Mode::Apply, |image| scram::decide_credentials(image, changes)).await
-    }
-
     /// Creates ACLs that do not exist yet.
     ///
     /// # Errors

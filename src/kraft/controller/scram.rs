@@ -1,12 +1,14 @@
 //! Changes of SCRAM credentials.
 //!
-//! Invariant: a request changes a user at most once.
+//! Invariants:
+//! * a request changes a user at most once;
+//! * the batch that replaces or removes a credential also notes its [`OldPassword`].
 //!
 //! The checks, their order and their messages are those of Kafka's `ScramControlManager`.
 
-use super::Decision;
+use super::{Controller, Decided, Decision, Error, limits};
 use crate::metadata::records::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
-use crate::metadata::{ClusterImage, ScramCredential, ScramMechanism};
+use crate::metadata::{ClusterImage, OldPassword, ScramCredential, ScramMechanism};
 use std::collections::BTreeMap;
 
 /// A change of a user's credential for one mechanism.
@@ -40,7 +42,47 @@ pub enum InvalidScramChange {
 /// One result per user.
 pub type AlteredScram = BTreeMap<String, Result<(), InvalidScramChange>>;
 
-pub(super) fn decide_credentials(image: &ClusterImage, changes: &[ScramChange]) -> Decision<AlteredScram> {
+impl Controller {
+    /// Changes SCRAM credentials. For each user, either all changes apply or none. Returns one result per user.
+    ///
+    /// # Errors
+    /// The quorum could not commit the change. Errors of a single user are in the result.
+    pub async fn alter_scram_credentials(&self, changes: &[ScramChange]) -> Result<Decided<AlteredScram>, Error> {
+        self.decide(|image| {
+            // The notes do not count, so that a request can change as many users as with Apache Kafka.
+            let (mut records, reply) = limits::check_size(image, decide_credentials(image, changes))?;
+            let applied = changes.iter().filter(|change| reply[&change.user].is_ok());
+            records.extend(applied.filter_map(|change| image.note_old_password(&change.user, change.mechanism?)));
+            limits::check_bytes(image, (records, reply))
+        })
+        .await
+    }
+
+    /// Notes a user's password in the file of first users, and creates the user with `credentials` unless it exists.
+    ///
+    /// # Errors
+    /// The quorum could not commit the change.
+    pub async fn record_first_user(
+        &self,
+        user: &str,
+        password: &OldPassword,
+        credentials: &[(ScramMechanism, ScramCredential)],
+    ) -> Result<Decided<()>, Error> {
+        self.decide(|image| {
+            let mut records = vec![image.note_first_password(user, password.clone())];
+            if !image.scram_users.contains_key(user) {
+                for (mechanism, credential) in credentials.iter().cloned() {
+                    let mechanism = mechanism.code();
+                    records.push(UserScramCredentialRecord { name: user.into(), mechanism, credential }.into());
+                }
+            }
+            Ok((records, ()))
+        })
+        .await
+    }
+}
+
+fn decide_credentials(image: &ClusterImage, changes: &[ScramChange]) -> Decision<AlteredScram> {
     let mut decided = BTreeMap::<&str, Result<MetadataRecord, InvalidScramChange>>::new();
     for change in changes {
         let outcome = match decided.remove(change.user.as_str()) {

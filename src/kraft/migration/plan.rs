@@ -6,7 +6,9 @@ use crate::config::{
     check_topic_configs,
 };
 use crate::metadata::records::{ConfigRecord, MetadataRecord, resource_type};
-use crate::metadata::{CLUSTER_FEATURES, ClusterImage, ELR_VERSION, PartitionRegistration, Placement, Replay, Topic};
+use crate::metadata::{
+    CLUSTER_FEATURES, ClusterImage, ELR_VERSION, OldPassword, PartitionRegistration, Placement, Replay, Topic,
+};
 use crate::storage::KafkaDirectory;
 use crate::types::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, TimestampMs, TopicId};
 use std::collections::{BTreeMap, HashSet};
@@ -194,6 +196,9 @@ fn keep_client_metrics(image: &mut ClusterImage, notes: &mut Vec<String>) {
 /// The limits for these settings are in the broker's file, which is not read here.
 fn keep_group_configs(image: &mut ClusterImage, notes: &mut Vec<String>) {
     Arc::make_mut(&mut image.group_configs).retain(|group, configs| {
+        if OldPassword::is_resource(group) {
+            return true;
+        }
         configs.retain(|name, value| match check_group_config_anywhere(name, value) {
             Ok(()) => true,
             Err(refusal) => {
@@ -218,6 +223,16 @@ mod tests {
         let mut notes = Vec::new();
         keep_broker_configs(&mut image, BrokerId(1), &mut notes);
         assert!(notes[0].contains(name) && !notes[0].contains("secret"), "{notes:?}");
+    }
+
+    #[test]
+    fn the_old_passwords_of_users_return_from_apache_kafka() {
+        let mut image = ClusterImage::new(ClusterId::random());
+        let configs = Configs::from([("ada".into(), "1:4096:AAAA:AAAAAAAA".into())]);
+        image.group_configs = Arc::new([("__klamm_users".into(), configs)].into());
+        let mut notes = Vec::new();
+        keep_group_configs(&mut image, &mut notes);
+        assert_eq!((image.old_passwords("ada").len(), notes.len()), (1, 0), "{notes:?}");
     }
 
     #[test]

@@ -11,7 +11,8 @@ const KEY: &str = "deleted";
 
 /// Whether the settings of this group are notes of Klamm.
 pub fn is_note_resource(group: &str) -> bool {
-    [RESOURCE, super::restore_note::RESOURCE].contains(&group) || MirrorNotes::is_resource(group)
+    [RESOURCE, super::restore_note::RESOURCE, super::old_passwords::RESOURCE].contains(&group)
+        || MirrorNotes::is_resource(group)
 }
 
 impl ClusterImage {

@@ -6,8 +6,8 @@
 //!
 //! `Replay` records the events, and the console shows them.
 
-use super::ClusterImage;
 use super::records::{ConfigRecord, LeaderRecoveryState, MetadataRecord, NewLeader, NoOpRecord, PartitionChangeRecord};
+use super::{ClusterImage, OldPassword};
 use crate::types::{BrokerId, TimestampMs, TopicId};
 use std::collections::{HashSet, VecDeque};
 use std::ops::AddAssign;
@@ -207,7 +207,7 @@ impl BatchEvents {
     }
 
     fn add_setting(&mut self, setting: &ConfigRecord) {
-        if self.new_topics.contains(&setting.resource_name) {
+        if self.new_topics.contains(&setting.resource_name) || OldPassword::is_resource(&setting.resource_name) {
             return;
         }
         let name_bytes = setting.resource_name.len().max(setting.name.len());

@@ -4,6 +4,7 @@ mod configuration;
 mod debug;
 mod everyday;
 mod files;
+mod first_users;
 mod hints;
 mod lag;
 mod other_clients;

@@ -113,7 +113,7 @@ fn a_rolling_restart_creates_a_new_first_user_but_not_a_deleted_one() {
     let topic = replicated(&[&nodes[0]], 3);
     wait_until_in_sync(&nodes[0], &topic, 3);
     Shell::new(nodes[0].address()).output("klamm user delete alice --yes");
-    std::fs::write(&users, "bob:bob-secret").unwrap();
+    std::fs::write(&users, "alice:alice-secret\nbob:bob-secret").unwrap();
 
     // The first successor has read the old file.
     let first = active(&nodes);
