@@ -59,7 +59,7 @@ use klamm_broker as broker;
 use klamm_client as client;
 use klamm_kraft as kraft;
 use klamm_partition::remote;
-use klamm_protocol::{client_metrics, wire};
+use klamm_protocol::{client_metrics, metadata, wire};
 use klamm_storage as storage;
 use klamm_tools as tools;
 

@@ -199,7 +199,9 @@ impl Refusal<'_> {
                 "Choose another name: in an ACL, this one stands for all.".into()
             }
             Cause::MissingPermission(operation) => {
-                let user = quoted(short(self.principal.name()));
+                // The command takes the text before a colon for the type of the principal.
+                let user = short(self.principal.name());
+                let user = if user.contains(':') { quoted(&format!("User:{user}")) } else { quoted(user) };
                 let value =
                     if self.resource == Resource::Cluster { String::new() } else { format!("={}", quoted(resource)) };
                 let hint =

@@ -1,23 +1,21 @@
 //! `klamm acl`: access rules.
 
+use crate::client::security::{CLUSTER_NAME, acl_host, acl_principal, applicable_acl};
 use crate::client::{Cluster, Destination, check, text};
+use crate::metadata::{Acl, Operation, PatternType, Permission, ResourceType};
 use crate::output::{Table, cells, report_done};
 use crate::units::counted;
-use crate::{ClusterCommand, Confirmation, Failure, printable, usage, with_cluster};
+use crate::{ClusterCommand, Confirmation, Failure, usage, with_cluster};
 use clap::{Args, Subcommand};
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
-use std::net::IpAddr;
 use std::process::ExitCode;
 
 /// Codes of the protocol. `ANY` is a filter that matches every value.
 const ANY: i8 = 1;
-const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 const DENY: i8 = 2;
-const ALLOW: i8 = 3;
-const CLUSTER: &str = "kafka-cluster";
 
 /// Names of resource types and operations, by their codes in the protocol.
 const RESOURCE_TYPES: [&str; 8] =
@@ -55,7 +53,7 @@ pub(crate) enum Command {
     /// Allow or deny operations on a resource.
     #[command(
         after_help = "Operations: read, write, create, delete, alter, describe, cluster-action, describe-configs,
-alter-configs, idempotent-write, create-tokens, describe-tokens, all.
+alter-configs, idempotent-write, all.
 
 Examples:
   klamm acl create --user alice --operation read,describe --topic orders
@@ -118,105 +116,41 @@ pub(crate) struct Resource {
 
 impl Resource {
     /// Type and name, if a resource was given.
-    fn named(&self) -> Option<(i8, &str)> {
-        let names = [(2, &self.topic), (3, &self.group), (5, &self.transactional_id)];
+    fn named(&self) -> Option<(ResourceType, &str)> {
+        let names = [
+            (ResourceType::Topic, &self.topic),
+            (ResourceType::Group, &self.group),
+            (ResourceType::TransactionalId, &self.transactional_id),
+        ];
         let named = names.into_iter().find_map(|(kind, name)| Some((kind, name.as_deref()?)));
-        if self.cluster { Some((4, CLUSTER)) } else { named }
+        if self.cluster { Some((ResourceType::Cluster, CLUSTER_NAME)) } else { named }
     }
 
-    fn pattern(&self) -> i8 {
-        if self.prefix { PREFIXED } else { LITERAL }
+    fn pattern(&self) -> PatternType {
+        if self.prefix { PatternType::Prefixed } else { PatternType::Literal }
     }
 }
 
-/// The principal of a user. A name with a colon already has a type.
-fn principal(user: &str) -> String {
-    if user.contains(':') { user.to_owned() } else { format!("User:{user}") }
+/// Accepts `describe-configs`, `DESCRIBE_CONFIGS` and `DescribeConfigs`. The operations on tokens need resources without an option here.
+fn parse_operation(typed: &str) -> Result<Operation, Failure> {
+    let known = &OPERATIONS[Operation::All as usize..=Operation::IdempotentWrite as usize];
+    let letters = |name: &str| name.trim().to_ascii_lowercase().replace(['_', '-'], "");
+    let found = Operation::ALL.iter().zip(known).find(|(_, name)| letters(name) == letters(typed));
+    let unknown = || usage(format!("unknown operation '{}': use one of {}", typed.trim(), known.join(", ")));
+    found.map(|(operation, _)| *operation).ok_or_else(unknown)
 }
 
-/// Why a rule will not match what its author means. Brokers compare its parts as plain text.
-fn warnings(name: &str, pattern: i8, user: &str, host: &str) -> Vec<String> {
-    let mut warnings = Vec::new();
-    if name.contains('*') && (name != "*" || pattern == PREFIXED) {
-        let hint = match name.split('*').next().unwrap_or_default() {
-            "" => "for all names, use '*' without --prefix".to_owned(),
-            start => format!("for all names that start with {start}, use '{start}' with --prefix"),
-        };
-        warnings.push(format!("the * in '{name}' is no wildcard here: {hint}"));
-    }
-    let user = principal(user);
-    match user.strip_prefix("User:") {
-        None => warnings.push(format!("'{user}' matches no client of the standard authorizer: write User:NAME")),
-        Some(name) if name.contains('*') && name != "*" => {
-            warnings.push(format!("the * in '{name}' is no wildcard here: name one user, or '*' for all"));
-        }
-        Some(name) if name.contains('=') && (name.contains(" = ") || name.replace("\\,", "").contains(", ")) => {
-            warnings.push(format!(
-                "the name of a certificate has no blanks between its parts, so '{name}' matches no client"
-            ));
-        }
-        Some(name) if name.starts_with('/') && name.contains('=') => warnings.push(format!(
-            "'{name}' matches no client: write the name as `openssl x509 -noout -subject -nameopt RFC2253` prints it"
-        )),
-        Some(name) if name.contains(',') && !name.contains('=') => {
-            warnings.push(format!("'{name}' is the name of one user: create a rule for each user"));
-        }
-        Some(name) if name.is_empty() || name.trim() != name => {
-            warnings.push(format!("the name '{name}' is empty, or has blanks around it"));
-        }
-        Some(_) => {}
-    }
-    match host.parse::<IpAddr>() {
-        Err(_) if host.contains('/') && host.to_ascii_lowercase().starts_with("::ffff:") => {
-            warnings.push(format!("'{host}' matches no client: write it as a range of IPv4, such as 10.0.0.0/8"));
-        }
-        // The broker refuses an invalid range.
-        Err(_) if host == "*" || host.contains('/') => {}
-        Err(_) => warnings.push(format!(
-            "'{host}' matches no client: use an IP address or a range such as 10.0.0.0/8, not a host name"
-        )),
-        Ok(address) if address.is_unspecified() => {
-            warnings.push(format!("'{host}' matches no client: for all addresses, use '*'"));
-        }
-        Ok(IpAddr::V4(_)) => {}
-        Ok(IpAddr::V6(address)) => {
-            let long = || address.segments().map(|segment| format!("{segment:x}")).join(":");
-            let written = address.to_ipv4_mapped().map_or_else(long, |address| address.to_string());
-            if written != host {
-                warnings.push(format!("'{host}' matches no client: write this address as {written}"));
-            }
-        }
-    }
-    warnings
-}
-
-/// Why a rule for this type of resource has no use, although it may match.
-fn resource_warnings(kind: &str, resource: &str, operations: &[String]) -> Vec<String> {
-    let unused: &[&str] = match kind {
-        "topic" => &["cluster-action", "idempotent-write"],
-        "group" => &["write", "create", "alter", "cluster-action", "idempotent-write"],
-        "cluster" => &["read", "write"],
-        "transactional-id" => &["read", "create", "delete", "alter", "cluster-action", "idempotent-write"],
-        _ => &[],
-    };
-    let operations = operations.iter().filter_map(|operation| operation_code(operation).ok());
-    let operations = operations.map(|code| name(&OPERATIONS, code)).filter(|operation| unused.contains(operation));
-    let mut warnings: Vec<String> =
-        operations.map(|operation| format!("no request needs the operation {operation} on a {kind}")).collect();
-    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "._-*".contains(letter);
-    if kind == "topic" && !resource.chars().all(is_allowed) {
-        warnings.push(format!(
-            "no topic can have the name '{resource}': a rule names one topic, or a prefix with --prefix"
-        ));
-    }
-    warnings
-}
-
-fn operation_code(name: &str) -> Result<i8, Failure> {
-    let name = name.trim().to_ascii_lowercase().replace('_', "-");
-    let found = OPERATIONS.iter().skip(2).position(|known| *known == name);
-    let known = || OPERATIONS[2..].join(", ");
-    found.map(|at| at as i8 + 2).ok_or_else(|| usage(format!("unknown operation '{name}': use one of {}", known())))
+/// The request for an ACL, in the form that applies.
+fn creation(acl: Acl) -> Result<AclCreation, Failure> {
+    let acl = applicable_acl(acl).map_err(|unmatched| usage(unmatched.reason))?;
+    Ok(AclCreation::default()
+        .with_resource_type(acl.resource_type.code())
+        .with_resource_name(text(&acl.resource_name))
+        .with_resource_pattern_type(acl.pattern_type.code())
+        .with_principal(text(&acl.principal))
+        .with_host(text(&acl.host))
+        .with_operation(acl.operation.code())
+        .with_permission_type(acl.permission.code()))
 }
 
 fn name(names: &[&'static str], code: i8) -> &'static str {
@@ -233,29 +167,27 @@ pub(crate) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 let (kind, name) = resource
                     .named()
                     .ok_or_else(|| usage("no resource: add --topic, --group, --transactional-id or --cluster"))?;
-                let rule = AclCreation::default()
-                    .with_resource_type(kind)
-                    .with_resource_name(text(name))
-                    .with_resource_pattern_type(resource.pattern())
-                    .with_principal(text(&principal(user)))
-                    .with_host(text(host))
-                    .with_permission_type(if *deny { DENY } else { ALLOW });
-                let rule =
-                    |operation: &String| Ok::<_, Failure>(rule.clone().with_operation(operation_code(operation)?));
+                let rule = |operation: &String| {
+                    creation(Acl {
+                        resource_type: kind,
+                        resource_name: name.to_owned(),
+                        pattern_type: resource.pattern(),
+                        principal: user.clone(),
+                        host: host.clone(),
+                        operation: parse_operation(operation)?,
+                        permission: if *deny { Permission::Deny } else { Permission::Allow },
+                    })
+                };
                 let rules = operation.iter().map(rule).collect::<Result<_, _>>()?;
                 let request = CreateAclsRequest::default().with_creations(rules);
                 for result in cluster.ask(Destination::Controller, |_| request).await?.results {
                     check(result.error_code, result.error_message.as_deref(), "could not create the rule")?;
                 }
-                let unused = resource_warnings(self::name(&RESOURCE_TYPES, kind), name, operation);
-                for warning in warnings(name, resource.pattern(), user, host).into_iter().chain(unused) {
-                    eprintln!("klamm: warning: {}", printable(warning));
-                }
                 let verb = if *deny { "may not" } else { "may" };
                 let operations = operation.join(", ");
-                let kind = self::name(&RESOURCE_TYPES, kind);
+                let kind = self::name(&RESOURCE_TYPES, kind.code());
                 let rest = if resource.prefix { "*" } else { "" };
-                report_done(format_args!("{} {verb} {operations}: {kind} {name}{rest}", principal(user)));
+                report_done(format_args!("{} {verb} {operations}: {kind} {name}{rest}", acl_principal(user)));
             }
             Command::Delete { resource, user, host, confirmation } => {
                 delete(cluster, resource, user.as_deref(), host.as_deref(), *confirmation).await?
@@ -269,10 +201,10 @@ pub(crate) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
 fn selection(resource: &Resource, user: Option<&str>, host: Option<&str>) -> DescribeAclsRequest {
     let named = resource.named();
     DescribeAclsRequest::default()
-        .with_resource_type_filter(named.map_or(ANY, |(kind, _)| kind))
+        .with_resource_type_filter(named.map_or(ANY, |(kind, _)| kind.code()))
         .with_resource_name_filter(named.map(|(_, name)| text(name)))
         .with_pattern_type_filter(if resource.prefix { PREFIXED } else { ANY })
-        .with_principal_filter(user.map(|user| text(&principal(user))))
+        .with_principal_filter(user.map(|user| text(&acl_principal(user))))
         .with_host_filter(host.map(text))
         .with_operation(ANY)
         .with_permission_type(ANY)
@@ -308,8 +240,13 @@ async fn delete(
     if resource.named().is_none() && user.is_none() && host.is_none() {
         return Err(usage("no rules selected: add --user, --host, --topic, --group, --transactional-id or --cluster"));
     }
-    let selected = selection(resource, user, host);
-    let rules = list(cluster, selected.clone()).await?;
+    let mut selected = selection(resource, user, host);
+    let mut rules = list(cluster, selected.clone()).await?;
+    // Other tools store an address as it was typed, and `create` in the form that applies.
+    if rules.is_empty() && host.is_some() {
+        selected = selection(resource, user, host.map(acl_host).as_deref());
+        rules = list(cluster, selected.clone()).await?;
+    }
     if rules.is_empty() {
         return Err(usage("no rule matches"));
     }
@@ -339,42 +276,4 @@ async fn delete(
     }
     report_done(format_args!("deleted {}", counted(count, "rule")));
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_rule_that_no_request_needs_causes_a_warning() {
-        let count = |kind, name, operation: &str| resource_warnings(kind, name, &[operation.to_owned()]).len();
-        assert_eq!([count("topic", "a,b", "read"), count("topic", "a.+", "all"), count("group", "g", "WRITE")], [1; 3]);
-        assert_eq!(
-            [count("topic", "*", "read"), count("group", "a,b", "read"), count("cluster", CLUSTER, "alter")],
-            [0; 3]
-        );
-    }
-
-    #[test]
-    fn a_rule_that_cannot_match_causes_a_warning() {
-        for (name, pattern, user, host, expected) in [
-            ("team-*", LITERAL, "a", "*", "'team-' with --prefix"),
-            ("*", PREFIXED, "a", "*", "without --prefix"),
-            ("t", LITERAL, "user:a", "*", "User:NAME"),
-            ("t", LITERAL, "app-*", "*", "no wildcard"),
-            ("t", LITERAL, "CN=a, OU=b", "*", "no blanks"),
-            ("t", LITERAL, "a", "app.example.com", "host name"),
-            ("t", LITERAL, "a", "::ffff:10.0.0.0/104", "range of IPv4"),
-            ("t", LITERAL, "a", "0.0.0.0", "for all addresses"),
-            ("t", LITERAL, "a,b", "*", "one user"),
-            ("t", LITERAL, "", "*", "empty"),
-            ("t", LITERAL, "/OU=b/CN=a", "*", "RFC2253"),
-            ("t", LITERAL, "a", "::1", "0:0:0:0:0:0:0:1"),
-        ] {
-            assert!(warnings(name, pattern, user, host).concat().contains(expected), "{expected}");
-        }
-        assert!(warnings("*", LITERAL, "*", "10.0.0.1").is_empty());
-        assert!(warnings("*", LITERAL, "*", "10.0.0.0/8").is_empty());
-        assert!(warnings("team-", PREFIXED, r"CN=a,O=b\, Inc.", "0:0:0:0:0:0:0:1").is_empty());
-    }
 }

@@ -1,5 +1,6 @@
 //! `klamm quota`: client quotas.
 
+use crate::client::security::check_quota_name;
 use crate::client::{Cluster, Destination, Error, Refused, check, text};
 use crate::output::{Output, Table, cells, report_done};
 use crate::{ClusterCommand, Failure, usage, with_cluster};
@@ -90,11 +91,7 @@ async fn list(cluster: &mut Cluster, output: Output) -> Result<(), Failure> {
 
 async fn set(cluster: &mut Cluster, entity: &QuotaEntity, quotas: &[String]) -> Result<(), Failure> {
     let parts = [("user", &entity.user), ("client-id", &entity.client_id), ("ip", &entity.ip)];
-    let parts = parts.into_iter().filter_map(|(kind, name)| {
-        let name = name.as_ref()?;
-        let name = (name != DEFAULT).then(|| text(name));
-        Some(EntityData::default().with_entity_type(text(kind)).with_entity_name(name))
-    });
+    let parts = parts.into_iter().filter_map(|(kind, name)| Some((kind, name.as_deref()?)));
     let operation = |quota: &String| {
         let (name, value) = quota.split_once('=').ok_or_else(|| usage(format!("'{quota}': expected NAME=NUMBER")))?;
         let operation = OpData::default().with_key(text(name.trim()));
@@ -107,7 +104,16 @@ async fn set(cluster: &mut Cluster, entity: &QuotaEntity, quotas: &[String]) -> 
         let value = number.parse().map_err(|_| usage(format!("'{quota}': {}", hint())))?;
         Ok::<_, Failure>(operation.with_value(value))
     };
-    let operations = quotas.iter().map(operation).collect::<Result<_, _>>()?;
+    let operations: Vec<OpData> = quotas.iter().map(operation).collect::<Result<_, _>>()?;
+    // A quota that applies to nobody can still be removed.
+    if operations.iter().any(|operation| !operation.remove) {
+        for (kind, name) in parts.clone().filter(|(_, name)| *name != DEFAULT) {
+            check_quota_name(kind, name, &format!("'{DEFAULT}'")).map_err(|unmatched| usage(unmatched.reason))?;
+        }
+    }
+    let parts = parts.map(|(kind, name)| {
+        EntityData::default().with_entity_type(text(kind)).with_entity_name((name != DEFAULT).then(|| text(name)))
+    });
     let entry = EntryData::default().with_entity(parts.collect()).with_ops(operations);
     let request = AlterClientQuotasRequest::default().with_entries(vec![entry]);
     for entry in cluster.ask(Destination::Controller, |_| request).await?.entries {

@@ -27,7 +27,7 @@ pub use http::http_client;
 pub use key_store::read_identity;
 pub use sasl::Sasl;
 pub use tls::{Tls, TlsError};
-pub use unmatched::unmatched_acls;
+pub use unmatched::{Unmatched, acl_host, acl_principal, applicable_acl, check_quota_name, unmatched_acls};
 
 use crate::config::{Listener, TlsConfig};
 use crate::metadata::ResourceType;

@@ -31,15 +31,30 @@ fn a_count_of_one_has_the_singular() {
 }
 
 #[test]
-fn an_acl_that_cannot_match_is_created_with_a_warning() {
+fn an_acl_or_quota_is_stored_in_the_form_that_applies_or_refused() {
     let broker = Broker::start_ours(&[
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "super.users=User:ANONYMOUS;User:CN=a, OU=b",
     ]);
     let shell = Shell::new(broker.address());
-    let create = |resource| shell.output(&format!("klamm acl create --user a --operation read {resource} 2>&1"));
-    assert!(create("--topic 'team-*'").contains("warning"));
-    assert!(!create("--topic team- --prefix").contains("warning"));
+    for (options, reason) in [
+        ("--user a --operation read --topic 'team-*'", "--prefix"),
+        ("--user a --operation read --topic t --host app.example.com", "host names are not supported"),
+        ("--user 'User: bob' --operation read --topic t", "blanks"),
+        ("--user a --operation read,write --group g", "match no request"),
+    ] {
+        shell.fails(&format!("klamm acl create --deny {options}"), 2, reason);
+    }
+    assert_eq!(shell.json("klamm acl list"), serde_json::json!([]));
+    shell.output("klamm acl create --deny --user a --operation DescribeConfigs --topic team- --prefix --host ::1");
+    assert_eq!(shell.json("klamm acl list")[0]["host"], "0:0:0:0:0:0:0:1");
+    shell.output("klamm acl delete --host ::1 --yes");
+    assert_eq!(shell.json("klamm acl list"), serde_json::json!([]));
+
+    shell.fails("klamm quota set --user User:bob producer_byte_rate=1", 2, "write bob, without User:");
+    shell.fails("klamm quota set --client-id '*' producer_byte_rate=1", 2, "'<default>'");
+    shell.output("klamm quota set --user User:bob producer_byte_rate=");
+    assert_eq!(shell.json("klamm quota list"), serde_json::json!([]));
     assert!(broker.log().contains("RFC2253"), "the start warns of the super user: {}", broker.log());
 }
 

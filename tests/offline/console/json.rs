@@ -99,6 +99,19 @@ fn errors_are_json_too_and_name_the_field() {
         ("/topics/t/change", "what=grow&value=1", 409, "value"),
         ("/topics/t/send", "value=v&partition=1", 400, "partition"),
         ("/quotas", "ip=10.0.0.1&quota=producer_byte_rate&value=1", 400, "ip"),
+        ("/quotas", "user=User:bob&quota=producer_byte_rate&value=1", 400, "user"),
+        (
+            "/acls",
+            "principal=User:+bob&permission=Deny&operation=Read&type=Topic&pattern=Literal&resource=t",
+            400,
+            "principal",
+        ),
+        (
+            "/acls",
+            "principal=a&permission=Deny&operation=Write&type=Group&pattern=Literal&resource=g",
+            400,
+            "operation",
+        ),
         (
             "/acls",
             "principal=a&permission=Allow&operation=Read&type=Topic&pattern=Literal&resource=t*",

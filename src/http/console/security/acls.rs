@@ -14,7 +14,7 @@ use crate::console::submission::Submission;
 use crate::error::HttpError;
 use crate::metadata::{Acl, Operation, PatternType, Permission, ResourceType};
 use crate::runtime::logging::info;
-use crate::security::{CLUSTER_NAME, Resource, unmatched_acls};
+use crate::security::{CLUSTER_NAME, Resource, applicable_acl, unmatched_acls};
 use axum::response::Response;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -197,22 +197,13 @@ fn parse(submission: &Submission) -> Result<Acl, HttpError> {
         pattern_type,
         principal: match submission.text("principal") {
             "" => return Err(HttpError::invalid("principal", "Enter a principal, such as User:alice.")),
-            principal if principal.contains(':') => principal.into(),
-            user => format!("User:{user}"),
+            principal => principal.into(),
         },
         host: Some(submission.text("host")).filter(|host| !host.is_empty()).unwrap_or("*").into(),
         operation: chosen(submission, "operation", &OPERATIONS)?,
         permission: chosen(submission, "permission", Permission::ALL)?,
     };
-    // An ACL that matches no client looks like protection, but gives none.
-    let of_any_host = Acl { host: "*".into(), ..acl.clone() };
-    let of_anybody = Acl { principal: "User:*".into(), ..of_any_host.clone() };
-    for (field, part) in [("resource", &of_anybody), ("principal", &of_any_host), ("host", &acl)] {
-        if let Some(reason) = unmatched_acls([part].into_iter()).pop_first() {
-            return Err(HttpError::invalid(field, reason));
-        }
-    }
-    Ok(acl)
+    applicable_acl(acl).map_err(|unmatched| HttpError::invalid(unmatched.part, unmatched.reason))
 }
 
 pub(super) async fn delete(submission: Submission) -> Response {

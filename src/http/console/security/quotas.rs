@@ -14,7 +14,7 @@ use crate::console::submission::Submission;
 use crate::error::HttpError;
 use crate::metadata::EntityName;
 use crate::runtime::logging::info;
-use crate::security::{Operation, Resource};
+use crate::security::{Operation, Resource, check_quota_name};
 use axum::response::Response;
 use bytesize::ByteSize;
 use kafka_protocol::messages::AlterClientQuotasRequest;
@@ -163,6 +163,10 @@ async fn try_set(submission: &Submission) -> Result<String, HttpError> {
 fn parse_entity(submission: &Submission, quota: &str) -> Result<Entity, HttpError> {
     let given =
         ENTITY_TYPES.iter().map(|(kind, _)| (*kind, submission.text(kind))).filter(|(_, name)| !name.is_empty());
+    for (kind, name) in given.clone().filter(|(_, name)| *name != DEFAULT) {
+        check_quota_name(kind, name, DEFAULT)
+            .map_err(|unmatched| HttpError::invalid(unmatched.part, unmatched.reason))?;
+    }
     let entity: Entity =
         given.map(|(kind, name)| (kind.to_owned(), (name != DEFAULT).then(|| name.to_owned()))).collect();
     let address = submission.text("ip");
