@@ -279,7 +279,7 @@ impl Warnings<'_> {
                 "no encryption and no login"
             };
             let message = format!(
-                "despite its name, listener {} has {lacking}: set protocol in [[listener]], or listener.security.protocol.map",
+                "despite its name, listener {} has {lacking}: rename it, or change its protocol",
                 listener.name
             );
             self.add(&["listeners"], message);

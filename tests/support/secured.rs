@@ -15,22 +15,28 @@ pub const NOTHING_MORE: &str = "";
 
 /// A broker with the listeners SASL_SSL, SASL_PLAINTEXT, PLAINTEXT and SSL; SSL requires client certificates.
 ///
-/// Beside its data are `authority.pem`, `broker.pem`, `client.pem`, `foreign.pem`, `expired.pem` and `token`. The user `alice` with the
-/// password `alice-secret` authenticates with SCRAM, `carol` with `carol-secret` with PLAIN, and the token belongs to `dora`.
+/// Beside its data are `authority.pem`, `broker.pem`, `client.pem`, `foreign.pem`, `expired.pem`, `token` and `other-tenant`. The user
+/// `alice` with the password `alice-secret` authenticates with SCRAM, `carol` with `carol-secret` with PLAIN, and the
+/// tokens belong to `dora`.
 pub struct Secured {
     pub broker: Broker,
     pub authority: Authority,
     pub issuer: Issuer,
 }
 
-/// Signs OAuth tokens.
-pub struct Issuer(EncodingKey);
+/// Signs OAuth tokens, as the issuer `ours`.
+pub struct Issuer(EncodingKey, &'static str);
 
 impl Issuer {
     pub fn new() -> Issuer {
         let pair = EcdsaKeyPair::generate(&ECDSA_P256_SHA256_FIXED_SIGNING).expect("a key can be made");
         let der = pair.to_pkcs8v1().expect("a key can be written");
-        Issuer(EncodingKey::from_ec_der(der.as_ref()))
+        Issuer(EncodingKey::from_ec_der(der.as_ref()), "ours")
+    }
+
+    /// Another issuer with the same key.
+    fn other_tenant(&self) -> Issuer {
+        Issuer(self.0.clone(), "theirs")
     }
 
     /// The key set for the broker, as JSON.
@@ -43,8 +49,7 @@ impl Issuer {
     /// A token that is valid for this number of seconds.
     pub fn token(&self, user: &str, audience: &str, seconds: i64) -> String {
         let now = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is later than 1970").as_secs() as i64;
-        let claims =
-            serde_json::json!({ "sub": user, "aud": audience, "iat": now, "exp": now + seconds, "scope": "kafka" });
+        let claims = serde_json::json!({ "iss": self.1, "sub": user, "aud": audience, "iat": now, "exp": now + seconds, "scope": "kafka" });
         let header = Header { kid: Some("test".into()), ..Header::new(Algorithm::ES256) };
         encode(&header, &claims, &self.0).expect("the token can be signed")
     }
@@ -70,6 +75,7 @@ impl Secured {
         write("users", "# the first ones\nalice:alice-secret\n");
         write("keys.json", &issuer.keys());
         write("token", &issuer.token("dora", "kafka", 3600));
+        write("other-tenant", &issuer.other_tenant().token("dora", "kafka", 3600));
         // A node that is only a broker cannot create users, so three nodes have no `alice`.
         let first_users = if three_nodes::is_requested() {
             String::new()
@@ -95,6 +101,7 @@ impl Secured {
             "listener.name.sasl_plaintext.plain.sasl.jaas.config" = 'a.PlainLoginModule required user_carol="carol-secret";'
             sasl.oauthbearer.jwks.endpoint.url = "file://{path}/keys.json"
             sasl.oauthbearer.expected.audience = "kafka"
+            sasl.oauthbearer.expected.issuer = "ours"
             {more}
             "#,
             path = path.display(),

@@ -149,8 +149,9 @@ fn to_controllers(settings: &Settings, listeners: &[Listener]) -> Result<Outgoin
     let listener = settings.list(names).first().map(|name| name.to_uppercase());
     let map = settings.string("listener.security.protocol.map").unwrap_or_default();
     let mapped = listener.as_ref().and_then(|name| listener::mapped_protocol(name, map));
-    let is_secured = listeners.iter().any(|listener| listener.protocol != Protocol::Plaintext);
     let listener = listener.unwrap_or_else(|| "CONTROLLER".into());
+    let is_secured = listeners.iter().any(|listener| listener.protocol != Protocol::Plaintext)
+        || listener::suggested_protocol(&listener) != Protocol::Plaintext;
     let Some(protocol) = mapped.or((!is_secured || settings.assigned(names).is_none()).then_some(Protocol::Plaintext))
     else {
         let reason = format!(

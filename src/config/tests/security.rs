@@ -95,14 +95,20 @@ fn incomplete_listener_security_is_rejected() {
     let config = from_overrides(&[sasl, "sasl.enabled.mechanisms=OAUTHBEARER", unsecured]).unwrap();
     assert_eq!(config.listeners[0].sasl.as_ref().unwrap().tokens.as_ref().unwrap().keys, None);
     let keys = "sasl.oauthbearer.jwks.endpoint.url=file:///etc/keys.json";
-    let config = from_overrides(&[sasl, "sasl.enabled.mechanisms=OAUTHBEARER", keys]).unwrap();
+    for without_issuer in ["sasl.oauthbearer.expected.issuer=", "sasl.oauthbearer.allow.unverified.audience=true"] {
+        let refused = from_overrides(&[sasl, "sasl.enabled.mechanisms=OAUTHBEARER", keys, without_issuer]).unwrap_err();
+        assert!(refused.contains("set sasl.oauthbearer.expected.issuer"), "{refused}");
+    }
+    let any_issuer = "listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer.allow.unverified.issuer=true";
+    let config = from_overrides(&[sasl, "sasl.enabled.mechanisms=OAUTHBEARER", keys, any_issuer]).unwrap();
     let tokens = config.listeners[0].sasl.as_ref().unwrap().tokens.as_ref().unwrap();
     assert_eq!(tokens.keys, Some(KeySource::File("/etc/keys.json".into())));
 
     let url = "sasl.oauthbearer.jwks.endpoint.url=https://localhost/keys";
     let login_module = "listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=a.OAuthBearerLoginModule required \
                         ssl.truststore.location=\"/etc/ca.p12\" ssl.truststore.password=\"secret\";";
-    let config = from_overrides(&[sasl, "sasl.enabled.mechanisms=OAUTHBEARER", url, login_module]).unwrap();
+    let issuer = "sasl.oauthbearer.expected.issuer=ours";
+    let config = from_overrides(&[sasl, "sasl.enabled.mechanisms=OAUTHBEARER", url, issuer, login_module]).unwrap();
     let tokens = config.listeners[0].sasl.as_ref().unwrap().tokens.as_ref().unwrap();
     let path = "/etc/ca.p12".into();
     let password = Some(Password("secret".into()));
@@ -123,6 +129,52 @@ fn listeners_in_a_file_can_set_their_protocol() {
             .unwrap_err()
             .contains("'TLS' in 'CLIENTS:TLS' is not a security protocol")
     );
+}
+
+#[test]
+fn a_listener_whose_name_suggests_security_needs_a_protocol() {
+    for (name, advised) in [
+        ("SASL-SSL", "SASL_SSL"),
+        ("SASL-PLAINTEXT", "SASL_PLAINTEXT"),
+        ("CLIENTS_SCRAM", "SASL_SSL"),
+        ("OAUTH2", "SASL_SSL"),
+        ("SECURE", "SASL_SSL"),
+        ("SASL_NO_TLS", "SASL_SSL"),
+        ("EXTERNALSSL", "SSL"),
+        ("MTLS", "SSL"),
+    ] {
+        let section = format!("[[listener]]\nname = '{}'\nbind = '127.0.0.1:1'\n", name.to_lowercase());
+        let address = format!("{name}://127.0.0.1:1");
+        let flags = Flags { listen: vec![address.clone()], ..Flags::default() };
+        let as_controller = [
+            "process.roles=controller",
+            "controller.quorum.voters=1@127.0.0.1:1",
+            &format!("controller.listener.names={name}"),
+            &format!("listeners={address}"),
+        ];
+        let to_controller = [
+            "process.roles=broker",
+            "controller.quorum.voters=2@127.0.0.1:1",
+            &format!("controller.listener.names={name}"),
+        ];
+        for refused in [
+            from_file(&section).unwrap_err(),
+            BrokerConfig::parse("", "", &flags).unwrap_err().to_string(),
+            from_overrides(&[&format!("listeners={address}")]).unwrap_err(),
+            from_overrides(&as_controller).unwrap_err(),
+        ] {
+            assert!(
+                refused.contains(&format!("add {name}:{advised} ")) && !refused.contains(":PLAINTEXT"),
+                "{refused}"
+            );
+        }
+        assert!(from_overrides(&to_controller).unwrap_err().contains(&format!("{name}:SASL_SSL")));
+        assert!(from_file(&format!("{section}protocol = 'PLAINTEXT'")).unwrap().listeners[0].has_misleading_name());
+    }
+    for name in ["NO_TLS", "NON-SSL", "NOSASL", "INSECURE", "ACCESSLOG"] {
+        let config = from_file(&format!("[[listener]]\nname = '{name}'\nbind = '127.0.0.1:1'")).unwrap();
+        assert!(!config.listeners[0].has_misleading_name(), "{name}");
+    }
 }
 
 #[test]

@@ -61,7 +61,7 @@ fn a_reload_names_the_keys_that_need_a_restart_and_those_that_are_hidden() {
 }
 
 #[test]
-fn a_listener_whose_name_promises_security_causes_a_warning_and_an_honest_ready_line() {
+fn a_listener_that_is_open_despite_its_name_causes_a_warning_and_an_honest_ready_line() {
     let directory = tempfile::tempdir().unwrap();
     let mut command = program();
     command.args([
@@ -72,6 +72,8 @@ fn a_listener_whose_name_promises_security_causes_a_warning_and_an_honest_ready_
         "SASL-SSL://127.0.0.1:0",
         "--listen",
         "INSIDE://127.0.0.1:0",
+        "--override",
+        "listener.security.protocol.map=SASL-SSL:PLAINTEXT,INSIDE:PLAINTEXT",
     ]);
     command.arg("--data-dir").arg(directory.path().join("data"));
     let (broker, ready) = Broker::start_by(directory, command);

@@ -110,6 +110,7 @@ fn brokers_stay_in_their_cluster_and_replicate_with_tokens_that_expire() {
         "sasl.mechanism.controller.protocol=OAUTHBEARER",
         &format!("sasl.oauthbearer.jwks.endpoint.url=file://{}/keys.json", folder.path().display()),
         "sasl.oauthbearer.expected.audience=kafka",
+        "sasl.oauthbearer.expected.issuer=ours",
         &url,
         "sasl.oauthbearer.client.credentials.client.id=app",
         "sasl.oauthbearer.client.credentials.client.secret=sesame",

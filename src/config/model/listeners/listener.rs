@@ -137,12 +137,10 @@ pub struct Listener {
 impl Listener {
     /// Whether its name, such as `SASL-SSL`, promises TLS or SASL that its protocol lacks.
     pub fn has_misleading_name(&self) -> bool {
-        let has = |words: &[&str]| {
-            self.name.split(|letter: char| !letter.is_ascii_alphabetic()).any(|word| words.contains(&word))
-        };
-        let lacks_tls = has(&["SSL", "TLS", "MTLS", "SASLSSL"]) && !self.protocol.has_tls();
-        let lacks_sasl = has(&["SASL", "SASLSSL", "SCRAM"]) && !self.protocol.has_sasl();
-        (lacks_tls || lacks_sasl) && !has(&["NO", "NON"])
+        let Suggested { tls, sasl, either } = Suggested::by(&self.name);
+        (tls && !self.protocol.has_tls())
+            || (sasl && !self.protocol.has_sasl())
+            || (either && self.protocol == Protocol::Plaintext)
     }
 
     /// The address for clients, once the port is bound. As in Kafka, a listener on all addresses without an advertised address uses
@@ -155,6 +153,47 @@ impl Listener {
             _ => bound_port,
         };
         HostPort { host: host.into(), port }
+    }
+}
+
+/// The security that a listener's name suggests.
+struct Suggested {
+    tls: bool,
+    sasl: bool,
+    /// The name does not say which.
+    either: bool,
+}
+
+impl Suggested {
+    /// `name` is in upper case. `EXTERNALSSL` suggests TLS, but `NO_SSL` and `ACCESSLOG` do not.
+    fn by(name: &str) -> Suggested {
+        let mut words = Vec::new();
+        let mut is_negated = false;
+        for word in name.split(|letter: char| !letter.is_ascii_alphabetic()) {
+            words.extend(Some(word).filter(|_| !is_negated));
+            is_negated = matches!(word, "NO" | "NON");
+        }
+        let has = |marks: &[&str]| {
+            let has_mark = |word: &str, mark: &str| {
+                word.starts_with(mark) || word.strip_suffix(mark).is_some_and(|start| !matches!(start, "NO" | "NON"))
+            };
+            words.iter().any(|word| marks.iter().any(|mark| has_mark(word, mark)))
+        };
+        Suggested {
+            tls: has(&["SSL", "TLS"]),
+            sasl: has(&["SASL", "SCRAM", "OAUTH"]),
+            either: words.iter().any(|word| matches!(*word, "SECURE" | "SECURED")),
+        }
+    }
+}
+
+/// The protocol that a name in upper case suggests. Unless it is PLAINTEXT, a listener with this name has no default protocol.
+pub(crate) fn suggested_protocol(name: &str) -> Protocol {
+    match Suggested::by(name) {
+        Suggested { tls: false, sasl: false, either: false } => Protocol::Plaintext,
+        Suggested { tls: true, sasl: false, .. } => Protocol::Ssl,
+        Suggested { tls: false, sasl: true, .. } if name.contains("PLAINTEXT") => Protocol::SaslPlaintext,
+        Suggested { .. } => Protocol::SaslSsl,
     }
 }
 
@@ -218,11 +257,12 @@ pub(crate) fn names(listeners: &str) -> Vec<String> {
 }
 
 /// The protocol map `base` with an entry for each missing one of `names`: a listener from Klamm's own keys or flags is PLAINTEXT by
-/// default. `None`: no name is missing.
+/// default, unless its name suggests otherwise. `None`: there is nothing to add.
 pub(crate) fn protocols_for(names: &[String], base: &str) -> Option<String> {
     let known = parse_protocols(base).unwrap_or_default();
-    let more: Vec<String> =
-        names.iter().filter(|name| !known.contains_key(*name)).map(|name| format!("{name}:PLAINTEXT")).collect();
+    let open =
+        names.iter().filter(|name| !known.contains_key(*name) && suggested_protocol(name) == Protocol::Plaintext);
+    let more: Vec<String> = open.map(|name| format!("{name}:PLAINTEXT")).collect();
     (!more.is_empty()).then(|| format!("{base},{}", more.join(",")))
 }
 
@@ -329,7 +369,16 @@ fn parse_protocols(text: &str) -> Result<BTreeMap<String, Protocol>, String> {
 }
 
 fn without_protocol(name: &str) -> String {
-    format!("No security protocol defined for listener {name}: add {name}:PLAINTEXT to listener.security.protocol.map")
+    let protocol = suggested_protocol(name);
+    let advice = format!("add {name}:{} to listener.security.protocol.map", protocol.name());
+    if protocol == Protocol::Plaintext {
+        return format!("No security protocol defined for listener {name}: {advice}");
+    }
+    format!(
+        "No security protocol defined for listener {name}, whose name alone does not protect it: {advice}, or protocol = \"{}\" to \
+         its [[listener]]",
+        protocol.name()
+    )
 }
 
 #[cfg(test)]

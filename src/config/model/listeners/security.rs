@@ -216,6 +216,9 @@ pub(crate) fn login_module(settings: &Settings) -> Result<Option<LoginModule>, E
     }
 }
 
+const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
+const ANY_ISSUER: &str = "sasl.oauthbearer.allow.unverified.issuer";
+
 fn tokens(settings: &Settings, listener: &str) -> Result<TokensConfig, Error> {
     let own = settings.for_listener(listener, Some(SaslMechanism::OAuthBearer));
     let name = "sasl.oauthbearer.jwks.endpoint.url";
@@ -243,13 +246,21 @@ fn tokens(settings: &Settings, listener: &str) -> Result<TokensConfig, Error> {
             return Err(own.invalid("sasl.enabled.mechanisms", reason));
         }
     };
+    let issuer = own.string(ISSUER).filter(|issuer| !issuer.is_empty()).map(str::to_owned);
+    if keys.is_some() && issuer.is_none() && !own.boolean(ANY_ISSUER) {
+        let reason = format!(
+            "OAUTHBEARER on listener {listener} needs the issuer of its tokens, because the same keys may sign those of other \
+             tenants: set {ISSUER} to the claim iss of your tokens. To accept any issuer, set {ANY_ISSUER}=true"
+        );
+        return Err(own.invalid(name, reason));
+    }
     let refresh_ms = own.number("sasl.oauthbearer.jwks.endpoint.refresh.ms");
     Ok(TokensConfig {
         keys,
         refresh_interval: Duration::from_millis(u64::try_from(refresh_ms).unwrap_or(0).max(1000)),
         accepts_any_audience: own.boolean("sasl.oauthbearer.allow.unverified.audience"),
         audiences: own.list("sasl.oauthbearer.expected.audience"),
-        issuer: own.string("sasl.oauthbearer.expected.issuer").filter(|issuer| !issuer.is_empty()).map(str::to_owned),
+        issuer,
         user_claim: own.string("sasl.oauthbearer.sub.claim.name").unwrap_or_default().trim().into(),
         clock_skew: Duration::from_secs(
             u64::try_from(own.number("sasl.oauthbearer.clock.skew.seconds")).unwrap_or_default(),

@@ -165,6 +165,7 @@ fn an_invalid_token_is_rejected() {
     for (token, reason) in [
         (format!("{signed}.AAAA"), "its signature is wrong"),
         (other.token("dora", "kafka", 3600), "its signature is wrong"),
+        (std::fs::read_to_string(secured.file("other-tenant")).unwrap(), "its issuer is not"),
         ("x".into(), "it is not a signed JWT"),
     ] {
         let mut client = connect(&secured);
