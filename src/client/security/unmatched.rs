@@ -5,7 +5,6 @@
 
 use super::CLUSTER_NAME;
 use crate::metadata::{Acl, AddressRange, Operation, PatternType, ResourceType, to_java_string};
-use crate::types::{InvalidTopicName, TopicName};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -130,11 +129,9 @@ fn pattern(acl: &Acl) -> Option<String> {
     let is_literal = acl.pattern_type == PatternType::Literal;
     let (kind, matches) = match acl.resource_type {
         _ if is_literal && name == "*" => return None,
-        ResourceType::Topic => match TopicName::new(name) {
-            Err(InvalidTopicName::Dots(_)) => ("topic", !is_literal),
-            valid => ("topic", valid.is_ok()),
-        },
-        // These names can contain any character, but a star is hardly ever meant literally.
+        // These names can contain any character, even that of a topic, which also stands for a subject of the schema registry. But a star
+        // is hardly ever meant literally, nor a list of topics.
+        ResourceType::Topic => ("topic", !name.contains(['*', ',']) && name.trim() == name),
         ResourceType::Group => ("group", !name.contains('*')),
         ResourceType::TransactionalId => ("transactional id", !name.contains('*')),
         ResourceType::Cluster => {
@@ -149,7 +146,7 @@ fn pattern(acl: &Acl) -> Option<String> {
         Some((start, _)) => {
             format!("to match all names with this prefix, write {start} with the pattern type prefixed (--prefix)")
         }
-        None => "topic names consist of letters, digits, '.', '_' and '-', and have at most 249 of them".into(),
+        None => "name one topic, without blanks around it".into(),
     };
     Some(format!("ACLs for {kind} {name} match no {kind}: {hint}"))
 }
@@ -220,7 +217,7 @@ mod tests {
             (Topic, "orders-*", Literal, "User:alice", "*", "write orders- with the pattern type prefixed"),
             (Topic, "orders-*", Prefixed, "User:alice", "*", "write orders- with the pattern type prefixed"),
             (Topic, "*", Prefixed, "User:alice", "*", "not a prefix"),
-            (Topic, "orders, bills", Literal, "User:alice", "*", "topic names consist of letters"),
+            (Topic, "orders, bills", Literal, "User:alice", "*", "name one topic"),
             (Group, "app-*", Literal, "User:alice", "*", "write app- with the pattern type prefixed"),
             (TransactionalId, "app-*", Literal, "User:alice", "*", "match no transactional id"),
             (Cluster, "cluster", Literal, "User:alice", "*", "the cluster is called kafka-cluster"),
@@ -236,6 +233,7 @@ mod tests {
     fn acls_that_can_match_stay_as_they_are() {
         for (kind, name, pattern, principal, host) in [
             (Topic, "*", Literal, "User:*", "*"),
+            (Topic, "shop/order.proto", Literal, "User:alice", "*"),
             (Topic, "a", Literal, "User:system:serviceaccount:shop", "10.0.0.0/8"),
             (Topic, ".", Prefixed, r"User:CN=*.example.com,O=b\, Inc.\ ", "10.0.0.1"),
             (Group, "a, b", Prefixed, "User:Ada Lovelace", "0:0:0:0:0:0:0:1"),
