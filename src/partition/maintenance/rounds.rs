@@ -9,7 +9,7 @@ use super::Maintenance;
 use crate::acknowledgeable::SyncNeed;
 use crate::gathering::Gathering;
 use crate::hosted::Partition;
-use crate::runtime::logging::warn;
+use crate::runtime::logging::{error, warn};
 use crate::runtime::{Disk, SyncTimes, on_blocking_pool, with_awaited_syncs};
 use crate::storage::Journal;
 use parking_lot::Mutex;
@@ -151,6 +151,23 @@ impl RoundQueue {
 }
 
 impl Maintenance {
+    /// Overwrites the journal's copies of erased records. Blocks on the disk.
+    pub(super) fn erase_from_journal(&self) {
+        let Some(rounds) = &self.partitions.background.rounds else { return };
+        if let Err(error) = rounds.journal.erase() {
+            error!(%error, "could not free the journal");
+        }
+        self.request_checkpoints_of_synced_logs(&rounds.journal);
+    }
+
+    fn request_checkpoints_of_synced_logs(&self, journal: &Journal) {
+        let hosted = self.partitions.hosted();
+        let synced = journal.take_synced_logs().into_iter();
+        synced
+            .filter_map(|(topic, index)| hosted.topic_by_id(topic)?.partition(index).ok())
+            .for_each(|one| one.request_checkpoint());
+    }
+
     /// Runs rounds until none is due. Blocks on the disk.
     fn run_due_rounds(&self, rounds: &RoundQueue) {
         let flushes = &self.partitions.background.flushes;
@@ -215,12 +232,7 @@ pub(super) async fn make_room(maintenance: Arc<Maintenance>, rounds: Arc<RoundQu
         }
         let journal = rounds.journal.clone();
         let made = on_blocking_pool(move || journal.make_room()).await;
-        let hosted = maintenance.partitions.hosted();
-        let synced = rounds.journal.take_synced_logs().into_iter();
-        synced
-            .filter_map(|(topic, index)| hosted.topic_by_id(topic)?.partition(index).ok())
-            .for_each(|one| one.request_checkpoint());
-        drop(hosted);
+        maintenance.request_checkpoints_of_synced_logs(&rounds.journal);
         if !made
             .inspect_err(|error| warn!(%error, "could not make room in the journal; syncing each log instead"))
             .unwrap_or(false)

@@ -33,6 +33,9 @@ const WAKE_PAUSE: Duration = Duration::from_millis(20);
 /// How often retention runs while the disk is full.
 const FULL_DISK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Erased records leave the journal within this time.
+const ERASURE_INTERVAL: Duration = Duration::from_secs(60);
+
 /// Stands for "no time limit".
 const FOREVER: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
@@ -59,13 +62,18 @@ impl Maintenance {
         let storage = &config.storage;
         let checkpoint_interval = storage.recovery_point_checkpoint_interval.min(storage.log_start_checkpoint_interval);
         let room_check_interval = storage.retention_check_interval.min(ROOM_CHECK_INTERVAL);
-        vec![
+        let mut tasks: Vec<Task> = vec![
             Box::pin(apply_retention(self.clone())),
             every(storage.producer_expiry_check_interval, Maintenance::expire_producers),
             every(checkpoint_interval, Maintenance::move_recovery_points),
             every(Clock::PAUSE_MAX / 2, Maintenance::record_uptime),
             every(room_check_interval, |maintenance| maintenance.partitions().reopen_after_full_disk()),
-        ]
+        ];
+        // Otherwise the checkpoints do it, without syncs of its own.
+        if checkpoint_interval > ERASURE_INTERVAL {
+            tasks.push(every(ERASURE_INTERVAL, Maintenance::erase_from_journal));
+        }
+        tasks
     }
 
     /// The work on logs that waits until something is due.

@@ -165,6 +165,9 @@ impl Log {
                 scratch.gaps.allowed.push(gap);
                 scratch.gaps.write(&self.shared.disk, &self.directory())?;
             }
+            if output.is_changed {
+                self.erase_from_journal(scratch.group_end);
+            }
             if output.is_changed || group.len() > 1 {
                 self.replace(group, output.into_segment())
             } else {

@@ -7,7 +7,7 @@ use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
 use crate::set_aside::{confirm_deleted, keep_topic_name, suffix_for};
 use crate::system;
-use crate::types::{LeaderEpoch, TimestampMs, TopicId, TopicPartition};
+use crate::types::{LeaderEpoch, Offset, TimestampMs, TopicId, TopicPartition};
 use crate::{Error, Journal, checkpoint};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -45,6 +45,7 @@ impl DataDirectory {
         };
         log.set_directory(&renamed);
         drop(appender);
+        log.erase_from_journal(Offset(i64::MAX));
         self.checkpoints.lock().removed.insert(log.topic_partition().clone());
         Ok(renamed)
     }

@@ -192,6 +192,7 @@ impl DataDirectory {
             // A synced log gets no further entries.
             log.flush()?;
             self.release_from_journal(log.topic_partition(), log.topic_id())?;
+            log.erase_from_journal(Offset(i64::MAX));
         }
         let (_removals, _syncs) = (log.segments.lock_removals(), log.sync_state.lock());
         // The new log continues with the files of this one.

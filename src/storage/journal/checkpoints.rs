@@ -6,6 +6,7 @@
 //! * a file loses its entries only after their segments are synced;
 //! * the entries of a segment that cannot be written move to a file of their own. Its log does not open before they are restored.
 
+use super::erasure::Erasures;
 use super::file::{self, JournalFile};
 use super::format::{Round, SegmentId};
 use super::replay::{JournalContents, Runs, Target};
@@ -14,7 +15,7 @@ use crate::log::together::sync_each;
 use crate::runtime::logging::{info, warn};
 use crate::types::{Offset, TopicPartition};
 use crate::{Error, Log, checkpoint};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
 use std::sync::atomic::Ordering;
 
@@ -31,6 +32,13 @@ pub(super) struct IdleFiles {
     spare: Option<JournalFile>,
     /// Its checkpoint runs, or has failed.
     closed: Option<JournalFile>,
+}
+
+/// When the active file is freed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Turn {
+    IfUsed,
+    IfErased,
 }
 
 impl Journal {
@@ -57,17 +65,58 @@ impl Journal {
         Ok(self.state().active.lock().is_some())
     }
 
-    /// Syncs the segments that have entries, and drops these. Blocks.
+    /// Syncs the segments that have entries, and drops these. Overwrites the copies of erased records, which adds no sync. Blocks.
     ///
     /// # Errors
     /// A file could not be freed. No entry is lost.
     pub fn checkpoint(&self) -> Result<(), Error> {
+        self.run_checkpoint(Turn::IfUsed)
+    }
+
+    /// Does as much of a [`checkpoint`](Journal::checkpoint) as erased records need. Blocks.
+    ///
+    /// # Errors
+    /// As `checkpoint`.
+    pub fn erase(&self) -> Result<(), Error> {
+        self.run_checkpoint(Turn::IfErased)
+    }
+
+    fn run_checkpoint(&self, turn: Turn) -> Result<(), Error> {
         let mut idle = self.state().idle.lock();
         if !self.is_running() {
             return Ok(());
         }
-        let is_unused = self.state().listed.lock().active.is_empty();
-        if is_unused { self.free_closed(&mut idle) } else { self.free_all(&mut idle) }
+        let erased = std::mem::take(&mut self.state().listed.lock().erased);
+        self.free_and_wipe(&mut idle, turn, &erased).inspect_err(|_| self.state().listed.lock().erased.merge(erased))
+    }
+
+    fn free_and_wipe(&self, idle: &mut IdleFiles, turn: Turn, erased: &Erasures) -> Result<(), Error> {
+        self.free_closed(idle)?;
+        self.wipe_spare(idle, erased)?;
+        let is_due = {
+            // A running round may have copied from a segment before it was erased.
+            let active = self.state().active.lock();
+            let listed = self.state().listed.lock();
+            (turn == Turn::IfUsed && !listed.active.is_empty())
+                || erased.affect(&listed.active)
+                || active.as_ref().is_some_and(|file| file.stale.have(erased))
+        };
+        if is_due {
+            self.free_active(idle)?;
+            self.wipe_spare(idle, erased)?;
+            self.activate_only_file(idle);
+        }
+        Ok(())
+    }
+
+    /// Removes the file if it cannot be written.
+    fn wipe_spare(&self, idle: &mut IdleFiles, erased: &Erasures) -> Result<(), Error> {
+        let Some(spare) = &mut idle.spare else { return Ok(()) };
+        if spare.wipe(&self.shared.disk, erased).is_err() {
+            spare.has_failed = true;
+            idle.closed = idle.spare.take();
+        }
+        self.free_closed(idle)
     }
 
     /// Drops the entries of a log's segments that begin below `end`, so that their bytes may change. The caller holds no lock of a log
@@ -134,6 +183,8 @@ impl Journal {
         if unfinished.exists() {
             checkpoint::remove(&self.shared.disk, &unfinished)?;
         }
+        let kept = Vec::from_iter(self.state().listed.lock().kept.keys().copied());
+        self.mark_unclaimed(kept);
         self.hold_after_replay(contents, &paths, logs)
     }
 
@@ -181,6 +232,13 @@ impl Journal {
     }
 
     fn free_all(&self, idle: &mut IdleFiles) -> Result<(), Error> {
+        self.free_active(idle)?;
+        self.activate_only_file(idle);
+        Ok(())
+    }
+
+    /// Lets the files change places.
+    fn free_active(&self, idle: &mut IdleFiles) -> Result<(), Error> {
         self.free_closed(idle)?;
         {
             let mut active = self.state().active.lock();
@@ -189,12 +247,14 @@ impl Journal {
             listed.closed = std::mem::take(&mut listed.active);
             self.state().needs_room.store(false, Ordering::Relaxed);
         }
-        self.free_closed(idle)?;
+        self.free_closed(idle)
+    }
+
+    fn activate_only_file(&self, idle: &mut IdleFiles) {
         let mut active = self.state().active.lock();
         if active.is_none() {
             *active = idle.spare.take();
         }
-        Ok(())
     }
 
     fn free_closed(&self, idle: &mut IdleFiles) -> Result<(), Error> {
@@ -209,7 +269,7 @@ impl Journal {
             contents.segments.keys().for_each(|id| self.expect_log(id.log_key()));
             self.hold_unplaced(contents, &[])?;
         }
-        if self.is_running() && !closed.has_failed && closed.begin_lap(disk).is_ok() {
+        if self.is_running() && !closed.has_failed && closed.free(disk, self.first_closed_segments()).is_ok() {
             idle.spare = idle.closed.take();
         } else {
             file::remove(disk, slice::from_ref(&closed.path))?;
@@ -217,6 +277,10 @@ impl Journal {
         }
         self.state().listed.lock().closed.clear();
         Ok(())
+    }
+
+    fn first_closed_segments(&self) -> BTreeMap<LogKey, Offset> {
+        self.state().listed.lock().closed.iter().map(|(key, log)| (*key, log.first_segment)).collect()
     }
 
     /// Whether a log of the closed file is offline although nobody has removed it.
@@ -278,7 +342,7 @@ impl Journal {
         Ok(unplaced)
     }
 
-    fn restore_kept(&self, key: LogKey, target: Target) -> Result<(), Error> {
+    pub(super) fn restore_kept(&self, key: LogKey, target: Target) -> Result<(), Error> {
         self.empty_kept(key, |id, runs| runs.restore(&self.shared.disk, &self.state().directory, id, target))
     }
 

@@ -6,15 +6,20 @@
 //! * a round is synced before the next one is written;
 //! * after a failed write or sync, the file gets no further round.
 
+use super::LogKey;
+use super::erasure::{Erasures, StaleLaps};
 use super::format::{self, BLOCK_BYTES, Round};
 use crate::directory::partition_directory;
 use crate::runtime::Disk;
-use crate::{Error, checkpoint};
-use std::collections::BTreeSet;
+use crate::types::Offset;
+use crate::{Error, checkpoint, system};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::thread;
+use std::time::Duration;
 
 const PREFIX: &str = "klamm.journal.";
 const MARK_PREFIX: &str = "klamm.required.";
@@ -26,12 +31,16 @@ pub(super) const DAMAGED: &str = ".damaged";
 static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
 /// Zeros are synced in steps, so that they do not hold up the rounds in the other file for long.
 const ZEROS_PER_SYNC_BYTES: u64 = 4 << 20;
+/// Zeros over erased records get no sync. They begin their way to the disk in steps, with pauses while requests wait for it.
+const WIPE_STEP_BYTES: u64 = 256 << 10;
+const WIPE_PAUSE: Duration = Duration::from_millis(2);
 
 #[derive(Debug)]
 pub(super) struct JournalFile {
     pub(super) path: PathBuf,
     pub(super) length: u64,
     pub(super) has_failed: bool,
+    pub(super) stale: StaleLaps,
     file: File,
     lap: u64,
     /// The position of the next round.
@@ -54,7 +63,8 @@ impl JournalFile {
         let path =
             paths.find(|path| !path.exists() && !mark_of(path).exists()).expect("there are more numbers than files");
         let file = disk.create(&unfinished).map_err(Error::io("create", &unfinished))?;
-        let mut new = JournalFile { path, length, has_failed: false, file, lap: 0, end: 0 };
+        let mut new =
+            JournalFile { path, length, has_failed: false, stale: StaleLaps::default(), file, lap: 0, end: 0 };
         let prepared =
             new.fill(disk).and_then(|()| new.begin_lap(disk)).and_then(|()| disk.rename(&unfinished, &new.path));
         // The mark must not reach the disk before the file does.
@@ -79,8 +89,34 @@ impl JournalFile {
         Ok(())
     }
 
-    /// Drops all rounds, durably.
-    pub(super) fn begin_lap(&mut self, disk: &Disk) -> io::Result<()> {
+    /// Drops all rounds, durably. `first_segments` has the logs of their entries.
+    pub(super) fn free(&mut self, disk: &Disk, first_segments: BTreeMap<LogKey, Offset>) -> io::Result<()> {
+        if self.end == BLOCK_BYTES as u64 {
+            return Ok(());
+        }
+        self.stale.push(self.end, first_segments);
+        self.begin_lap(disk)
+    }
+
+    /// Writes zeros over the parts of a free file that may have erased records. Blocks, with pauses.
+    pub(super) fn wipe(&mut self, disk: &Disk, erased: &Erasures) -> io::Result<()> {
+        assert_eq!(self.end, BLOCK_BYTES as u64, "the file has rounds");
+        for part in self.stale.take(erased) {
+            for start in part.clone().step_by(WIPE_STEP_BYTES as usize) {
+                let end = part.end.min(start + WIPE_STEP_BYTES);
+                for position in (start..end).step_by(ZEROS.len()) {
+                    disk.write_at(&self.file, &ZEROS[..ZEROS.len().min((end - position) as usize)], position)?;
+                }
+                system::write_back(&self.file, start, end - start);
+                if end < part.end && disk.sync_times().is_awaited() {
+                    thread::sleep(WIPE_PAUSE);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn begin_lap(&mut self, disk: &Disk) -> io::Result<()> {
         self.lap = uuid::Uuid::new_v4().as_u64_pair().1;
         self.end = 0;
         self.write(disk, &format::header(self.lap, self.length))

@@ -1,7 +1,7 @@
 //! The journal: makes the small appends of many logs durable with one write and one sync, a *round*.
 //!
 //! An entry is a copy of new bytes of an active segment, with their position. After a crash, [`replay`] writes them there again.
-//! [`checkpoints`] sync the segments, and free the journal.
+//! [`checkpoints`] sync the segments, and free the journal. They also overwrite the copies of [erased](erasure) records.
 //!
 //! Invariants:
 //! * a log's entries continue its synced part without a gap. The names of its directory and its segment are on disk before the first one;
@@ -12,6 +12,7 @@
 //! See `docs/internals/decisions/0023-journal.md`.
 
 mod checkpoints;
+mod erasure;
 mod file;
 mod format;
 pub(super) mod replay;
@@ -71,6 +72,8 @@ struct ListedLogs {
     closed: BTreeMap<LogKey, ListedLog>,
     /// In files of their own, because their segments could not be written.
     kept: BTreeMap<LogKey, Vec<PathBuf>>,
+    /// Since the last checkpoint. The files may have their bytes, with or without entries.
+    erased: erasure::Erasures,
 }
 
 #[derive(Clone, Debug)]

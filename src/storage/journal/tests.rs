@@ -1,5 +1,6 @@
 //! The journal with truncation, compaction, failures, backups and earlier versions. `tests/offline/disk` cuts the power at each write.
 
+mod erasures;
 mod mishaps;
 
 use super::file;

@@ -11,7 +11,7 @@
 
 use super::file;
 use super::format::SegmentId;
-use super::replay::{JournalContents, Runs};
+use super::replay::{JournalContents, Runs, Target};
 use super::{Journal, LogKey};
 use crate::directory::partition_directory;
 use crate::record::BatchInfo;
@@ -30,6 +30,8 @@ pub(super) struct Unplaced {
     files: Vec<PathBuf>,
     /// The logs that the metadata has, and that have not opened.
     expected: BTreeSet<LogKey>,
+    /// The logs with kept entries that were deleted, or that this process has not tried to open.
+    unclaimed: BTreeSet<LogKey>,
     /// The logs whose entries in the files differ from `contents`.
     unsaved: BTreeSet<LogKey>,
 }
@@ -37,12 +39,22 @@ pub(super) struct Unplaced {
 impl Journal {
     /// Keeps the unplaced entries of a log, from the first attempt to open it until that succeeds.
     pub(crate) fn expect_log(&self, key: LogKey) {
-        self.state().unplaced.lock().expected.insert(key);
+        let mut unplaced = self.state().unplaced.lock();
+        unplaced.expected.insert(key);
+        unplaced.unclaimed.remove(&key);
     }
 
-    /// Gives up the unplaced entries of a log that was deleted.
+    /// Gives up all entries of a log that was deleted.
     pub(crate) fn abandon_log(&self, key: LogKey) {
         self.state().unplaced.lock().expected.remove(&key);
+        let is_kept = self.state().listed.lock().kept.contains_key(&key);
+        self.mark_unclaimed(is_kept.then_some(key));
+        self.record_erasure(key, Offset(i64::MAX));
+    }
+
+    /// Lets [`prune_unplaced`](Journal::prune_unplaced) drop the kept entries of these logs, if they have no segment by then.
+    pub(super) fn mark_unclaimed(&self, keys: impl IntoIterator<Item = LogKey>) {
+        self.state().unplaced.lock().unclaimed.extend(keys);
     }
 
     /// Sets aside the unplaced records of a log, unless they are below `start`.
@@ -75,6 +87,9 @@ impl Journal {
 
     /// Drops all unplaced entries but those of the expected logs. To be called after `logs` were opened, and before appends to them.
     pub(crate) fn prune_unplaced(&self) -> Result<(), Error> {
+        let unclaimed = std::mem::take(&mut self.state().unplaced.lock().unclaimed);
+        let still_kept = unclaimed.into_iter().filter(|key| self.restore_kept(*key, Target::Original).is_err());
+        self.mark_unclaimed(Vec::from_iter(still_kept));
         let unplaced = &mut *self.state().unplaced.lock();
         let keys = unplaced.contents.segments.keys().map(SegmentId::log_key);
         unplaced.unsaved.extend(keys.filter(|key| !unplaced.expected.contains(key)));

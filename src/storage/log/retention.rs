@@ -394,6 +394,7 @@ impl Appender<'_> {
         log.sync_snapshot_at(first_kept.base_offset)?;
         self.start_at(first_kept)?;
         log.segments.remove_first(count);
+        log.erase_from_journal(first_kept.base_offset);
         log.aborted.remove_below(first_kept.base_offset);
         let due = match reason {
             Reason::Time | Reason::Size | Reason::LogStart => log.deletion_time(),

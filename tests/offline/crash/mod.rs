@@ -12,6 +12,7 @@ mod bank;
 mod consumers;
 mod damage;
 mod epochs;
+mod erased;
 mod flips;
 mod groups;
 mod kills;

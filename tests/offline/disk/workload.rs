@@ -491,6 +491,14 @@ impl Workload {
         }
         let deleted = self.directory.as_ref().expect("the directory is open").delete_due(now);
         self.tolerate(None, deleted);
+        self.erase_from_journal();
+    }
+
+    fn erase_from_journal(&mut self) {
+        let journal = self.directory.as_ref().and_then(DataDirectory::journal).expect("the directory has a journal");
+        self.tolerate(None, journal.erase());
+        // Its syncs may have taken logs offline.
+        self.logs.clone().keys().for_each(|place| _ = self.tolerate(Some(*place), Ok::<(), &str>(())));
     }
 
     fn reopen(&mut self, stop: Stop) {
