@@ -16,11 +16,6 @@ pub struct Confirmation {
 }
 
 impl Confirmation {
-    /// The confirmation of a command without `--yes`, which scripts must still be able to run.
-    pub(crate) fn only_on_terminal() -> Confirmation {
-        Confirmation { yes: !io::stdin().is_terminal(), dry_run: false }
-    }
-
     /// Prints `preview`, then asks `question` unless `--yes` or `--dry-run` answers it. Returns whether to proceed.
     pub(crate) fn confirm(self, preview: &str, question: &str) -> Result<bool, Failure> {
         preview.trim_end().split('\n').for_each(|line| eprintln!("{}", printable(line)));

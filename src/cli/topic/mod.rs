@@ -183,11 +183,10 @@ async fn create_all(
 
 async fn add_partitions(cluster: &mut Cluster, topic: &str, partitions: i32) -> Result<(), Failure> {
     if is_internal(topic) {
-        let warning =
-            format!("warning: with more partitions in {topic}, most groups or transactions lose their stored state");
-        if !Confirmation::only_on_terminal().confirm(&warning, "Add them anyway?")? {
-            return Ok(());
-        }
+        return Err(usage(format!(
+            "cannot add partitions to {topic}: most groups or transactions would lose their stored state at the next restart. To \
+             spread its load, run klamm cluster rebalance"
+        )));
     }
     let wanted = CreatePartitionsTopic::default().with_name(topic_name(topic)).with_count(partitions);
     let request =

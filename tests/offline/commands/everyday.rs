@@ -3,7 +3,6 @@
 use crate::support::broker::Broker;
 use crate::support::programs::shell::Shell;
 use crate::support::programs::tasks::{has_setting, list_topics_by_size, set_values_with_units};
-use crate::support::programs::terminal::Terminal;
 
 #[test]
 fn settings_have_units_and_topics_have_sizes() {
@@ -46,16 +45,13 @@ fn aliases_and_shared_options_work_in_any_place() {
 }
 
 #[test]
-fn adding_partitions_to_an_internal_topic_asks_on_a_terminal_and_warns_in_a_script() {
+fn adding_partitions_to_an_internal_topic_is_refused() {
     let broker = Broker::start_ours(&["offsets.topic.num.partitions=1"]);
     let shell = Shell::new(broker.address());
     shell.output("klamm topic create a; klamm group seek g -t a --to end -y");
-    let mut terminal = Terminal::open();
-    terminal.type_line("n");
-    shell.output(&format!("klamm topic add-partitions __consumer_offsets -p 3 <{}", terminal.path()));
-    // This would fail if the topic had three partitions.
-    let script = shell.run("klamm topic add-partitions __consumer_offsets -p 2");
-    assert!(script.succeeded && script.errors.contains("lose their stored state"), "{}", script.errors);
+    shell.fails("klamm topic add-partitions __consumer_offsets -p 3", 2, "would lose their stored state");
+    let described = shell.output("klamm -o json topic describe __consumer_offsets");
+    assert_eq!(described.matches("\"leader\"").count(), 1, "{described}");
 }
 
 #[test]
