@@ -197,7 +197,7 @@ impl Broker {
 fn log_sync_mode(mode: SyncMode) {
     match mode {
         SyncMode::Acks => {
-            info!("transactions wait for the disk, and so does acks=all where only one replica is in sync")
+            info!("transactions wait for the disk, and so does acks=all where all in-sync replicas are on one machine")
         }
         SyncMode::Background => {
             info!("acknowledgements do not wait for the disk; a power failure can lose acknowledged records")

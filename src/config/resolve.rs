@@ -168,6 +168,7 @@ impl BrokerConfig {
             single_bootstrap,
             cluster_id: None,
             proposed_cluster_id: None,
+            boot_id: klamm_base::system::boot_id(),
             dynamic: DynamicSettings::default(),
             effective: settings.clone(),
             settings,

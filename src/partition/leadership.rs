@@ -21,6 +21,8 @@ pub struct Leadership {
     pub replicas: Arc<[BrokerId]>,
     /// The replicas that a reassignment adds.
     pub(super) adding: Vec<BrokerId>,
+    /// The replicas that a reassignment removes.
+    pub(super) removing: Box<[BrokerId]>,
     /// Whether this broker is the elected leader. `role` decides whether it may act as one.
     pub(super) is_local: bool,
     /// Whether this broker is an eligible leader replica: outside the ISR, but trusted to have all committed records (KIP-966).
@@ -44,6 +46,7 @@ impl Leadership {
             maximal_isr: Vec::new(),
             replicas: Arc::default(),
             adding: Vec::new(),
+            removing: Box::default(),
             is_local: false,
             is_eligible: false,
             eligible: Box::default(),
@@ -86,6 +89,7 @@ impl Leadership {
             maximal_isr: partition.isr.to_vec(),
             replicas: partition.replicas.clone(),
             adding: partition.placement.adding.to_vec(),
+            removing: partition.placement.removing[..].into(),
             is_local: partition.leader == Some(local),
             is_eligible: partition.placement.eligible.contains(&local),
             eligible: partition.placement.eligible[..].into(),
@@ -104,6 +108,7 @@ impl Leadership {
             maximal_isr: _,
             replicas,
             adding,
+            removing,
             is_local,
             is_eligible,
             eligible,
@@ -113,7 +118,7 @@ impl Leadership {
         (leader, epoch, partition_epoch, is_local)
             == (&other.leader, &other.epoch, &other.partition_epoch, &other.is_local)
             && (isr, replicas, adding, is_eligible) == (&other.isr, &other.replicas, &other.adding, &other.is_eligible)
-            && *eligible == other.eligible
+            && (eligible, removing) == (&other.eligible, &other.removing)
             && *leads_mirror == other.leads_mirror
     }
 }

@@ -18,6 +18,7 @@ use super::maintenance::flushes::FlushQueue;
 use super::maintenance::max_size::SizeReport;
 use super::maintenance::rounds::RoundQueue;
 use super::replicas::isr_queue::{IsrChanges, IsrCriteria};
+use super::replicas::machine::SharedMachine;
 use super::topic_cursor::{ChangedTopics, Plan, TopicCursor, TopicVersions};
 use super::{Error, LookupError};
 use crate::config::{BrokerConfig, DynamicSettings, LogConfig};
@@ -286,7 +287,8 @@ impl PartitionManager {
             before.topic_by_id(topic.id).filter(|hosted| Arc::ptr_eq(&hosted.metadata, topic)).cloned()
         };
         let mut topics: Vec<_> = image.topics().filter_map(unchanged).collect();
-        if self.apply_dynamic_settings(image) {
+        let has_machine_changed = self.apply_machine(image);
+        if self.apply_dynamic_settings(image) || has_machine_changed {
             topics.iter().for_each(|topic| self.configure(topic));
         }
         let changed: Vec<_> = image.topics().filter(|topic| unchanged(topic).is_none()).collect();
@@ -328,6 +330,12 @@ impl PartitionManager {
         }
         self.save_registration(&hosted);
         self.store_hosted(hosted);
+    }
+
+    /// Notes which brokers share this machine. Returns whether that has changed, so that other records may have to wait for the disk.
+    fn apply_machine(&self, image: &ClusterImage) -> bool {
+        let machine = SharedMachine::find(image, self.local).map(Arc::new);
+        self.background.isr.machine.swap(machine.clone()) != machine
     }
 
     /// Applies the dynamic broker settings of an image. Returns whether they have changed.

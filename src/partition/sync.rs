@@ -4,7 +4,7 @@
 //! * a sync runs on a thread that may block, and holds no lock that an append takes;
 //! * records that arrive during a sync wait for the next one, which all waiting acknowledgements share;
 //! * with a journal, transactions and their coordinator wait for the disk of each replica, and `acks=all` waits for that of a leader
-//!   that is alone in the ISR;
+//!   that is alone in the ISR, or whose whole ISR is on its machine (`replicas/machine.rs`);
 //! * a failed sync is never retried: the log is offline, and waiting requests get an error. One that could not open its files is.
 //!
 //! Appends request syncs, and `maintenance` performs them. See `docs/internals/decisions/0009-group-commit.md`.
@@ -215,6 +215,7 @@ impl Partition {
         let leadership = self.leadership.load();
         (leadership.is_local && leadership.isr.len() <= 1)
             || self.topic_partition().topic.as_str() == TRANSACTIONS_TOPIC
+            || self.background.isr.machine.load().as_ref().is_some_and(|machine| machine.needs_sync(&leadership))
     }
 
     /// When the oldest unsynced record was appended, by the steady clock; `None` if all records are synced.

@@ -205,6 +205,7 @@ pub(super) fn identity(
         backup: directory.backup_stamp(),
         endpoints: registration.endpoints,
         listener: cluster.to_brokers.listener.clone(),
+        boot_id: config.boot_id.clone(),
         rack: registration.rack,
         controllers: controller_addresses(config, cluster),
         to_controllers: connection_settings(config, &cluster.to_controllers),

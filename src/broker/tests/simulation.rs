@@ -18,6 +18,7 @@ mod ledger;
 mod mirror;
 mod network;
 mod node;
+mod one_machine;
 mod partial;
 mod plan;
 mod process;
@@ -36,6 +37,7 @@ use executor::simulate;
 use kafka_protocol::messages::BrokerRegistrationRequest;
 use kafka_protocol::messages::broker_registration_request::Feature;
 use network::Link;
+use node::Node;
 use plan::{Flush, Operator, Plan};
 use runner::{find_violation, seeds};
 use std::time::Duration;
@@ -60,6 +62,17 @@ fn no_history_with_a_bucket_loses_an_offloaded_record() {
 #[test]
 fn no_partial_failure_stops_what_does_not_need_the_failed_part() {
     runner::run_all(seeds(6), |plan| runner::violation_in(|| partial::run(plan)));
+}
+
+#[test]
+fn no_power_failure_of_a_shared_machine_loses_a_record() {
+    runner::run_all(seeds(6), |plan| runner::violation_in(|| one_machine::run(plan, Node::on_shared_machine)));
+}
+
+#[test]
+fn the_histories_find_nodes_that_lose_power_together_despite_different_boot_ids() {
+    let violation = |seed| runner::violation_in(|| one_machine::run(Plan::draw(seed), Node::new));
+    assert!((0..30).filter_map(violation).any(|found| found.contains("lacks the acknowledged")));
 }
 
 #[test]

@@ -124,6 +124,7 @@ impl BrokerConfig {
             );
         }
         config.warnings.clone_from(&self.warnings);
+        config.boot_id.clone_from(&self.boot_id);
         config.cluster_id.clone_from(&self.cluster_id);
         config.settings.clone_from(&self.settings);
         config.dynamic.clone_from(dynamic);

@@ -45,6 +45,7 @@ impl BrokerConfig {
         let is_new = |topic: &StartTopic| self.start_topics.iter().all(|known| known.name != topic.name);
         waiting.extend(read.start_topics.iter().any(is_new).then_some("[topic.NAME]"));
         let mut config = BrokerConfig::resolve(settings, self.native())?;
+        config.boot_id.clone_from(&self.boot_id);
         config.cluster_id.clone_from(&self.cluster_id);
         Ok((config.with_stored(&self.dynamic).0, waiting))
     }

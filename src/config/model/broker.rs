@@ -85,6 +85,8 @@ pub struct BrokerConfig {
     pub cluster_id: Option<ClusterId>,
     /// The ID of a cluster that this node founds. Unlike `cluster_id`, it does not keep the node from joining a cluster with another one.
     pub proposed_cluster_id: Option<ClusterId>,
+    /// The boot id that the broker registers in a cluster. `None`: it counts as alone on its machine.
+    pub boot_id: Option<String>,
     /// Problems that do not keep the broker from starting.
     pub warnings: Vec<Warning>,
     /// Remarks that need no action, such as about harmless settings without effect.
@@ -270,7 +272,7 @@ pub struct StorageConfig {
 /// `sync` in `[storage]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncMode {
-    /// Transactions wait for the disk, and so does `acks=all` where only one replica is in sync.
+    /// Transactions wait for the disk, and so does `acks=all` where all in-sync replicas are on one machine.
     Acks,
     /// Only `flush.messages` makes anything wait for the disk.
     Background,

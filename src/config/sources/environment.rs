@@ -26,6 +26,8 @@ const NATIVE_PREFIX: &str = "KLAMM_";
 const CLUSTER_ID: &str = "CLUSTER_ID";
 /// Bitnami's variables for the cluster ID, the newer one first.
 const PROPOSED_CLUSTER_IDS: [&str; 2] = ["KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
+/// With the value 1, a node of a test or benchmark stands for one on a machine of its own.
+const OWN_MACHINE: &str = "KLAMM_TEST_OWN_MACHINE";
 const JVM_OPTIONS: &str = "KAFKA_OPTS";
 const TOPICS: &str = "KAFKA_CREATE_TOPICS";
 const TOPICS_SEPARATOR: &str = "KAFKA_CREATE_TOPICS_SEPARATOR";
@@ -95,6 +97,11 @@ impl Environment {
         self.native.retain(|(other, _)| other != name);
         self.native.push((name.to_owned(), value.to_owned()));
         self.native.sort_unstable();
+    }
+
+    /// Whether [`OWN_MACHINE`] is set.
+    pub(super) fn hides_boot_id(&self) -> bool {
+        self.native.iter().any(|(name, value)| name == OWN_MACHINE && value == "1")
     }
 
     /// The `KAFKA_*` variables as settings, and warnings about unknown ones.

@@ -171,7 +171,12 @@ impl BrokerConfig {
         settings.only_joins = true;
         let mut joining = BrokerConfig::resolve(settings, self.native())?;
         joining.warnings.extend(self.warnings.into_iter().filter(|warning| !earlier_warnings.contains(warning)));
-        Ok(BrokerConfig { cluster_id: self.cluster_id, proposed_cluster_id: self.proposed_cluster_id, ..joining })
+        Ok(BrokerConfig {
+            cluster_id: self.cluster_id,
+            proposed_cluster_id: self.proposed_cluster_id,
+            boot_id: self.boot_id,
+            ..joining
+        })
     }
 }
 

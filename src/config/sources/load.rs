@@ -89,6 +89,9 @@ impl BrokerConfig {
             None => error,
         };
         let mut config = BrokerConfig::resolve(settings, native).map_err(with_cause)?;
+        if environment.hides_boot_id() {
+            config.boot_id = None;
+        }
         config.cluster_id = environment.cluster_id()?;
         config.proposed_cluster_id = environment.proposed_cluster_id();
         config.warnings.extend(file.warnings);

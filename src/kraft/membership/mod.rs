@@ -100,6 +100,8 @@ pub struct MembershipConfig {
     pub has_bucket: bool,
     /// Whether it probes its links to other brokers.
     pub probes_links: bool,
+    /// The boot id of its machine, if that is known.
+    pub boot_id: Option<String>,
     /// Its rack.
     pub rack: Option<String>,
     /// The addresses of controllers, as HOST:PORT. At least one, unless a controller is in this process.

@@ -3,7 +3,8 @@
 use super::{ClusterMembership, MembershipConfig};
 use crate::client::text;
 use crate::metadata::{
-    BUCKET, CLUSTER_FEATURES, IGNORES_CASE, LEASES, LINK_PROBES, LOG_REPORTS, MARKER_BATCHES, MIRRORS, RECORD_SELECTION,
+    BUCKET, CLUSTER_FEATURES, IGNORES_CASE, LEASES, LINK_PROBES, LOG_REPORTS, MARKER_BATCHES, MIRRORS,
+    RECORD_SELECTION, SupportedFeature,
 };
 use crate::runtime::logging::warn;
 use crate::wire::extensions::{BACKUP_TAG, RETAINED_RECORDS_TAG, json};
@@ -46,11 +47,13 @@ impl MembershipConfig {
             .chain(case)
             .chain(probes.into_iter().flatten())
             .chain(bucket)
+            .map(SupportedFeature::from)
+            .chain(self.boot_id.as_deref().map(SupportedFeature::for_boot_id))
             .map(|feature| {
                 Feature::default()
-                    .with_name(text(feature.name))
-                    .with_min_supported_version(*feature.levels.start())
-                    .with_max_supported_version(*feature.levels.end())
+                    .with_name(text(&feature.name))
+                    .with_min_supported_version(feature.min_level)
+                    .with_max_supported_version(feature.max_level)
             });
         let retained = retained.iter().map(|retained| (RETAINED_RECORDS_TAG, retained.encode()));
         let backup = self.is_copy.then(|| (BACKUP_TAG, json::encode(&self.backup)));

@@ -1,12 +1,13 @@
 //! State that the partitions of this broker share to maintain their ISRs: which followers may join, the partitions whose ISR may have to
-//! change, and how often ISRs have changed.
+//! change, how often ISRs have changed, and which brokers share this machine.
 
 use super::follower_fetches::FollowerFetches;
 use super::follower_state::Fetcher;
+use super::machine::SharedMachine;
 use crate::peers::LinkFaults;
 use crate::runtime::metrics::Counter;
 use crate::types::{BrokerEpoch, BrokerId};
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use indexmap::IndexMap;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -22,6 +23,8 @@ pub(crate) struct IsrQueue<P> {
     added: Notify,
     criteria: ArcSwap<IsrCriteria>,
     pub(super) link_faults: ArcSwap<LinkFaults>,
+    /// As of the image that is being applied, or was applied last.
+    pub(crate) machine: ArcSwapOption<SharedMachine>,
     pub(crate) fetches: FollowerFetches,
     pub(crate) changes: IsrChanges,
 }
@@ -63,6 +66,7 @@ impl<P> Default for IsrQueue<P> {
             added: Notify::new(),
             criteria: ArcSwap::default(),
             link_faults: ArcSwap::default(),
+            machine: ArcSwapOption::empty(),
             fetches: FollowerFetches::default(),
             changes: IsrChanges::default(),
         }

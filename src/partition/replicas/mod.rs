@@ -9,6 +9,7 @@ mod isr_changes;
 pub(super) mod isr_queue;
 mod leader;
 pub(super) mod link_faults;
+pub(super) mod machine;
 mod matching;
 pub(super) mod mirror;
 mod old_metadata;

@@ -45,6 +45,17 @@ pub struct SupportedFeature {
     pub max_level: i16,
 }
 
+impl SupportedFeature {
+    /// The feature with which a broker registers the boot id of its machine.
+    pub fn for_boot_id(boot_id: &str) -> SupportedFeature {
+        SupportedFeature { name: format!("{BOOT_ID_PREFIX}{boot_id}"), min_level: 0, max_level: 1 }
+    }
+
+    pub(super) fn boot_id(&self) -> Option<&str> {
+        self.name.strip_prefix(BOOT_ID_PREFIX)
+    }
+}
+
 impl From<&Feature> for SupportedFeature {
     fn from(feature: &Feature) -> SupportedFeature {
         let (min_level, max_level) = (*feature.levels.start(), *feature.levels.end());
@@ -98,6 +109,9 @@ pub const LINK_PROBES: Feature = Feature { name: "klamm.link.probes.version", le
 pub const LEASES: Feature = Feature { name: "klamm.leases.version", levels: 0..=1, initial: 0 };
 /// A feature that a broker names when it registers in a cluster if its file system ignores upper and lower case. It is never finalized.
 pub const IGNORES_CASE: Feature = Feature { name: "klamm.ignores.case.version", levels: 0..=1, initial: 0 };
+/// The start of the name of a feature that is never finalized. A broker in a cluster registers it with its machine's boot id as the rest.
+/// Any controller stores the names of features, so all brokers get the id with the metadata, before this one can join an ISR.
+const BOOT_ID_PREFIX: &str = "klamm.boot.id.";
 
 /// The features that this version supports. The level of the cluster must be within the range, and a feature that is not listed must be at
 /// level 0. The initial levels are those of a new cluster of Kafka 4.4.

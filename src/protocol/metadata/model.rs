@@ -41,6 +41,11 @@ impl Broker {
         self.supports(LOG_REPORTS.name, 1)
     }
 
+    /// The boot id of its machine, if it has registered one. Apache Kafka and earlier versions of Klamm do not.
+    pub fn boot_id(&self) -> Option<&str> {
+        self.features.iter().find_map(SupportedFeature::boot_id)
+    }
+
     /// Whether the broker has `url` in `[tier]`.
     pub fn has_bucket(&self) -> bool {
         self.supports(BUCKET.name, 1)

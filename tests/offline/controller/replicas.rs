@@ -15,7 +15,7 @@ use rustix::process::Signal;
 
 use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::broker::Broker;
-use crate::support::cluster::{CONTROLLER, Cluster};
+use crate::support::cluster::{CONTROLLER, Cluster, Node};
 use crate::support::files::directory::{EARLIEST, offset, records};
 use crate::support::nodes::{create_on, partitions, quick_cluster};
 use crate::support::process::run;
@@ -128,6 +128,31 @@ pub(super) fn metrics(broker: &Broker) -> String {
     stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
     stream.read_to_string(&mut page).unwrap();
     page
+}
+
+#[test]
+fn only_a_leader_whose_whole_isr_is_on_its_machine_waits_for_the_disk() {
+    const WRITES: u64 = 40;
+    let cluster = Cluster::separate();
+    let _controller = cluster.node(CONTROLLER).start();
+    let nodes = [cluster.node(1).on_this_machine(), cluster.node(2).on_this_machine(), cluster.node(3)];
+    let brokers = nodes.map(Node::with_console).map(Node::start);
+    let awaited_syncs = |broker: &Broker| -> u64 {
+        let page = metrics(broker);
+        let count = page.lines().find_map(|line| line.strip_prefix("klamm_disk_syncs_total{kind=\"awaited\"} "));
+        count.expect("the page has the counter").parse().unwrap()
+    };
+    for (replicas, expected) in [(&[1, 2][..], [true, false, false]), (&[1, 2, 3], [false; 3])] {
+        let mut client = connect(&brokers[0]);
+        let name = new_name();
+        assert_eq!(client.call(&create_request_on(&name, &[replicas], &[]), 7).topics[0].error_code, 0);
+        let topic = Topic { id: wait_until_led(&mut client, &name).topic_id, name };
+        let before = brokers.each_ref().map(awaited_syncs);
+        (0..WRITES).for_each(|_| write(&brokers[0], &topic, Batch::of(&["a"])));
+        // The metadata log has awaited syncs too.
+        let has_waited = [0, 1, 2].map(|at| awaited_syncs(&brokers[at]) - before[at] > WRITES / 2);
+        assert_eq!(has_waited, expected, "{replicas:?}");
+    }
 }
 
 #[test]

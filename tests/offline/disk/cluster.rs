@@ -139,6 +139,7 @@ fn start() -> [Node; 3] {
         let disk = Arc::new(IllDisk::default());
         let mut config = config(data.path(), &settings.iter().map(String::as_str).collect::<Vec<_>>());
         config.admin.listen = Some(HostPort { host: "127.0.0.1".into(), port: 0 });
+        config.boot_id = Some(format!("machine-{id}"));
         Node { id, broker: InProcess::start(config, Disk::watched(disk.clone())), disk, _data: data }
     })
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
+use super::process::OWN_MACHINE_VARIABLE;
 use super::{Place, Role, under};
 use crate::support::broker::{Broker, DATA, program};
 use crate::support::files::directory;
@@ -90,6 +91,11 @@ impl<D: AsRef<Path>> Node<D> {
     /// Serves the console, metrics and health on a free port.
     pub fn with_console(self) -> Self {
         self.env("KLAMM_ADMIN_LISTEN", "127.0.0.1:0")
+    }
+
+    /// Lets the node register the real boot id. Otherwise it stands for a node on a machine of its own.
+    pub fn on_this_machine(self) -> Self {
+        self.env(OWN_MACHINE_VARIABLE, "0")
     }
 
     pub fn env(mut self, name: &str, value: impl AsRef<OsStr>) -> Self {

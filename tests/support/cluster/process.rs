@@ -7,6 +7,9 @@ use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
+/// With the value 1, which is the default here, a node stands for one on a machine of its own.
+pub const OWN_MACHINE_VARIABLE: &str = "KLAMM_TEST_OWN_MACHINE";
+
 /// Its owner ends it. Dropping the value does not.
 pub struct Process(Child);
 
@@ -18,6 +21,9 @@ pub fn open_log(path: &Path) -> File {
 impl Process {
     /// Runs the command, with its standard error in the log.
     pub fn start(command: &mut Command, log: File) -> Process {
+        if command.get_envs().all(|(name, _)| name != OWN_MACHINE_VARIABLE) {
+            command.env(OWN_MACHINE_VARIABLE, "1");
+        }
         Process(command.stdin(Stdio::null()).stderr(log).spawn().expect("the node can be started"))
     }
 

@@ -69,6 +69,13 @@ impl Node {
         node
     }
 
+    /// The same, on the machine of all other such nodes.
+    pub(super) fn on_shared_machine(world: Arc<World>, id: BrokerId) -> Node {
+        let mut node = Node::new(world, id);
+        node.config.boot_id = Some("shared".into());
+        node
+    }
+
     /// The same, with a mirror of the [`SOURCE`].
     pub(super) fn with_mirror(world: Arc<World>, id: BrokerId) -> Node {
         let mut mirror = MirrorConfig { interval: TIMEOUT, ..MirrorConfig::new("simulated") };
@@ -147,6 +154,7 @@ impl Node {
         self.disk.cut_power(self.world.pick(("kept", id), &[0, 0, 30, 70]));
         // Nothing on the disk says yet that the new topic syncs each record.
         self.may_seem_incomplete |= !self.world.ledger.lock().hosts.contains(&id);
+        self.config.boot_id.iter_mut().for_each(|boot_id| boot_id.push('+'));
         // Without this file, the next start counts as another boot of the machine.
         let _ = fs::remove_file(self.config.data_dir.join("klamm.boot"));
     }
@@ -244,6 +252,7 @@ fn config(id: BrokerId, path: &Path) -> BrokerConfig {
     };
     let mut config = BrokerConfig::load(None, &flags).unwrap();
     config.cluster_id = Some(ClusterId("simulated".into()));
+    config.boot_id = Some(format!("machine-{id}"));
     config.storage.flush_delay = None;
     config.storage.reserve_bytes = 0;
     config
