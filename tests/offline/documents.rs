@@ -39,6 +39,7 @@ const NOT_SETTINGS: &[&str] = &[
     "client.properties",
     "client.rack",
     "cluster.id",
+    "console.tls",
     "registry.enabled",
     "directory.id",
     "dlq.",
