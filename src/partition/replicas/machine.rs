@@ -43,3 +43,62 @@ impl SharedMachine {
         !removing.is_empty() && stays(&&self.local) && isr.iter().chain(adding).filter(stays).all(is_here)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::SupportedFeature;
+    use crate::tests::registration;
+    use crate::types::{BrokerEpoch, ClusterId};
+
+    fn ids(ids: &[i32]) -> Vec<BrokerId> {
+        ids.iter().copied().map(BrokerId).collect()
+    }
+
+    #[test]
+    fn only_brokers_with_the_same_known_boot_id_share_a_machine() {
+        let mut image = ClusterImage::new(ClusterId("cluster".into()));
+        for (id, boot_id) in (1..).map(BrokerId).zip([Some("a"), Some("a"), Some("b"), None, None]) {
+            let broker = Broker {
+                id,
+                epoch: BrokerEpoch(1),
+                incarnation: uuid::Uuid::nil(),
+                endpoints: Vec::new(),
+                features: boot_id.map(SupportedFeature::for_boot_id).into_iter().collect(),
+                rack: None,
+                fenced: false,
+                in_controlled_shutdown: false,
+                log_dirs: Vec::new(),
+                cordoned_log_dirs: None,
+            };
+            image.brokers.insert(id, broker);
+        }
+        let brokers = |local| SharedMachine::find(&image, BrokerId(local)).map(|machine| machine.brokers);
+        assert_eq!([1, 2].map(brokers), [Some(ids(&[1, 2])), Some(ids(&[1, 2]))]);
+        assert_eq!([3, 4, 6].map(brokers), [None, None, None]);
+    }
+
+    /// Brokers 1 to 4 share the machine, and the first member of the ISR leads.
+    #[test]
+    fn followers_wait_only_if_an_election_could_miss_the_log_of_the_leader() {
+        for (isr, adding, removing, are_logs_compared, waiting) in [
+            (&[1, 2, 3][..], &[][..], &[][..], true, &[1][..]),
+            (&[1, 2, 5], &[], &[], true, &[]),
+            (&[1, 2, 3], &[], &[], false, &[1, 2, 3, 4]),
+            (&[1, 2, 5], &[], &[], false, &[]),
+            (&[1, 2, 3], &[4], &[], true, &[1]),
+            (&[1, 2, 3], &[4], &[1], true, &[1, 2, 3, 4]),
+            (&[1, 2, 3], &[4], &[3], true, &[1, 2, 4]),
+            (&[1, 2, 3], &[5], &[1], true, &[1]),
+            (&[5, 2, 3], &[4], &[5], true, &[1, 2, 3, 4]),
+        ] {
+            let waits = |local: &BrokerId| {
+                let leadership = Leadership::new(&registration(1, &[1, 2, 3, 4, 5], isr), *local);
+                let leadership = Leadership { adding: ids(adding), removing: ids(removing).into(), ..leadership };
+                SharedMachine { local: *local, brokers: ids(&[1, 2, 3, 4]), are_logs_compared }.needs_sync(&leadership)
+            };
+            let found: Vec<_> = ids(&[1, 2, 3, 4]).into_iter().filter(waits).collect();
+            assert_eq!(found, ids(waiting), "{isr:?} {adding:?} {removing:?} {are_logs_compared}");
+        }
+    }
+}

@@ -3,6 +3,7 @@
 use super::*;
 use crate::config::BrokerConfig;
 use crate::record::{BatchBuilder, BatchInfo, EndMarker, TransactionEnd};
+use crate::replicas::machine::SharedMachine;
 use crate::runtime::Clock;
 use crate::storage::{DataDirectory, LeaderBatch, Tuning};
 use crate::tests::registration;
@@ -57,6 +58,37 @@ fn a_record_waits_for_the_disk_once_the_isr_has_shrunk_to_its_leader() {
     partition.log.flush().unwrap();
     partition.sync().unwrap();
     assert_eq!(partition.log.high_watermark(), Offset(1));
+}
+
+/// Puts broker 2 on the machine of the local one.
+fn share_machine(partition: &Partition) {
+    let machine = SharedMachine { local: LOCAL, brokers: vec![LOCAL, BrokerId(2)], are_logs_compared: true };
+    partition.background.isr.machine.store(Some(Arc::new(machine)));
+}
+
+#[test]
+fn a_record_waits_for_the_disk_once_the_isr_has_shrunk_to_one_machine() {
+    let (_root, partition) = hosted("orders", &[1, 2, 3]);
+    share_machine(&partition);
+    append(&partition, Acks::All);
+    assert_eq!(partition.awaited_sync(), SyncNeed::NotDue);
+    partition.apply_metadata(&registration(4, &[1, 2, 3], &[1, 2]), LOCAL).unwrap();
+    assert_eq!(partition.awaited_sync(), SyncNeed::Due);
+    partition.sync().unwrap();
+    append(&partition, Acks::Leader);
+    assert_eq!(partition.awaited_sync(), SyncNeed::NotDue);
+}
+
+#[test]
+fn a_follower_on_the_machine_of_its_leader_syncs_its_records_when_it_is_elected() {
+    let (_root, partition) = hosted("orders", &[2, 1]);
+    share_machine(&partition);
+    let records = &BatchBuilder::new(Offset(0)).leader_epoch(LeaderEpoch(4)).append(NOW, None, None, &[]).build();
+    let fetched = FetchedRecords { records, high_watermark: Offset(0), log_start: Offset(0) };
+    partition.append_as_follower(LeaderEpoch(4), fetched, NOW).unwrap();
+    assert_eq!(partition.awaited_sync(), SyncNeed::NotDue);
+    partition.apply_metadata(&registration(5, &[1, 2], &[1, 2]), LOCAL).unwrap();
+    assert_eq!(partition.awaited_sync(), SyncNeed::Due);
 }
 
 #[test]
