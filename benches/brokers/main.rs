@@ -51,7 +51,7 @@ mod wire;
 
 use clap::Parser;
 use peer::{Peer, Recipe};
-use recipes::{EARLIER, KAFKA, KLAMM, Role};
+use recipes::{EARLIER, KAFKA, KLAMM, ONE_MACHINE, Role};
 use report::Results;
 use rows::{Bench, Row};
 use std::collections::BTreeMap;
@@ -194,11 +194,15 @@ fn main() -> Result<()> {
         for peer in peers.iter().filter(|peer| peer.name == KAFKA) {
             warm_up(&mut bench, peer, cluster::warm_up)?;
         }
+        println!(
+            "`{KLAMM}` runs as on three machines: only transactions wait for the disk. With `{ONE_MACHINE}`, `acks=all` does too.\n"
+        );
         print_table(&mut bench, &replicated, &peers, &arguments);
     }
     if !mirrored.is_empty() {
         bench.mirror_maker.clone_from(&arguments.mirror_maker);
         let sources = cluster::mirror::start_sources(&bench)?;
+        println!("The follower's cluster runs as on three machines, and does not wait for the disk.\n");
         print_table(&mut bench, &mirrored, &sources, &arguments);
     }
     if !tiered.is_empty() && arguments.minio.is_none() {

@@ -7,6 +7,8 @@ use std::time::Duration;
 pub const KLAMM: &str = "klamm";
 /// Klamm with `sync = "background"`.
 pub const UNSYNCED: &str = "klamm-unsynced";
+/// A cluster of Klamm whose nodes are known to share the machine, so that `acks=all` waits for the leader's disk.
+pub const ONE_MACHINE: &str = "klamm-one-machine";
 /// Another binary of Klamm.
 pub const EARLIER: &str = "earlier";
 pub const KAFKA: &str = "kafka";
@@ -56,6 +58,11 @@ pub fn klamm(binary: &Path, role: Role<'_>) -> Recipe {
 /// The same Klamm, whose acknowledgements do not wait for the disk.
 pub fn unsynced(klamm: &Recipe) -> Recipe {
     Recipe { name: UNSYNCED.into(), command: format!("export KLAMM_STORAGE_SYNC=background; {}", klamm.command) }
+}
+
+/// The same node of Klamm, which stands for one on a machine of its own.
+pub fn on_own_machine(klamm: Recipe) -> Recipe {
+    Recipe { command: format!("export KLAMM_TEST_OWN_MACHINE=1; {}", klamm.command), ..klamm }
 }
 
 /// The same broker, each of whose syncs takes `delay` longer.

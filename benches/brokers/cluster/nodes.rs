@@ -4,7 +4,7 @@ use crate::Result;
 use crate::admin::Admin;
 use crate::minimal::{self, MINIMAL};
 use crate::peer::{self, Peer, Recipe};
-use crate::recipes::{self, EARLIER, KAFKA, KLAMM, Role};
+use crate::recipes::{self, EARLIER, KAFKA, KLAMM, ONE_MACHINE, Role};
 use crate::rows::Bench;
 use kafka_protocol::messages::MetadataRequest;
 use std::path::Path;
@@ -18,7 +18,11 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// Starts a cluster of each kind, and returns its node 1. Apache Kafka needs its jars.
 pub fn start_all(bench: &Bench) -> Result<Vec<Peer>> {
     let folder = |name: &str| bench.root().join(format!("cluster-{name}"));
-    let mut all = vec![start(bench, KLAMM, &folder(KLAMM))?, minimal::start_cluster(&folder(MINIMAL))?];
+    let mut all = vec![
+        start(bench, KLAMM, &folder(KLAMM))?,
+        start(bench, ONE_MACHINE, &folder(ONE_MACHINE))?,
+        minimal::start_cluster(&folder(MINIMAL))?,
+    ];
     if bench.earlier.is_some() {
         all.push(start(bench, EARLIER, &folder(EARLIER))?);
     }
@@ -28,7 +32,7 @@ pub fn start_all(bench: &Bench) -> Result<Vec<Peer>> {
     Ok(all)
 }
 
-/// Starts a new cluster of [`KLAMM`], [`EARLIER`] or [`KAFKA`] in `folder`, and returns its node 1.
+/// Starts a new cluster of [`KLAMM`], [`ONE_MACHINE`], [`EARLIER`] or [`KAFKA`] in `folder`, and returns its node 1.
 pub fn start(bench: &Bench, name: &str, folder: &Path) -> Result<Peer> {
     let ports = (0..NODES).map(|_| peer::free_port()).collect::<Result<Vec<_>>>()?;
     let mut nodes = Vec::new();
@@ -36,8 +40,11 @@ pub fn start(bench: &Bench, name: &str, folder: &Path) -> Result<Peer> {
         let role = Role::Node { id, controller_ports: &ports };
         let Recipe { command, .. } = match name {
             KAFKA => recipes::kafka(&bench.jars()?, role),
-            EARLIER => recipes::klamm(bench.earlier.as_ref().ok_or("it needs --earlier")?, role),
-            _ => recipes::klamm(bench.binary(), role),
+            EARLIER => {
+                recipes::on_own_machine(recipes::klamm(bench.earlier.as_ref().ok_or("it needs --earlier")?, role))
+            }
+            ONE_MACHINE => recipes::klamm(bench.binary(), role),
+            _ => recipes::on_own_machine(recipes::klamm(bench.binary(), role)),
         };
         let data = folder.join(format!("node-{id}"));
         std::fs::create_dir_all(&data)?;

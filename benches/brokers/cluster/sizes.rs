@@ -10,7 +10,7 @@ use crate::link::{self, Link};
 use crate::minimal::MINIMAL;
 use crate::peer::Peer;
 use crate::process::{idle_time, once};
-use crate::recipes::{EARLIER, KAFKA};
+use crate::recipes::{EARLIER, KAFKA, ONE_MACHINE};
 use crate::report::Better::Lower;
 use crate::report::Bound::{Ratio, Value};
 use crate::report::Compared::Median;
@@ -85,7 +85,7 @@ fn in_new_cluster(
     count: usize,
     action: fn(&mut Peer, usize) -> Result<Vec<f64>>,
 ) -> Result<Vec<f64>> {
-    if of.name == MINIMAL || (of.name == KAFKA && count > KAFKA_PARTITIONS_MAX) {
+    if of.name == MINIMAL || of.name == ONE_MACHINE || (of.name == KAFKA && count > KAFKA_PARTITIONS_MAX) {
         return Ok(Vec::new());
     }
     let folder = tempfile::tempdir_in(bench.root())?;
