@@ -8,13 +8,14 @@ use super::other_controllers::OtherControllers;
 use crate::client::text;
 use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{self, BrokerRegistration, Controller};
-use crate::kraft::quorum::{Leader, PeerSettings};
+use crate::kraft::quorum::{self, Leader, PeerSettings};
 use crate::listeners::{Opened, registration};
 use crate::metadata::{CLUSTER_FEATURES, LEASES, PINGS};
 use crate::runtime::logging::debug;
 use crate::runtime::spawn_blocking;
 use crate::storage::RestoreMark;
 use crate::supervisor::Supervisor;
+use crate::types::{BrokerId, ClusterId};
 use crate::wire::api::QUORUM_MESSAGE;
 use crate::wire::name_of;
 use crate::{Error, users};
@@ -28,6 +29,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The registration of a controller with the active one.
 pub(crate) struct ClusterController {
     others: Arc<OtherControllers>,
+    peers: PeerSettings,
     registration: BrokerRegistration,
     /// The users to create when this controller becomes active.
     first_users: Vec<(String, Password)>,
@@ -46,7 +48,9 @@ impl ClusterController {
         advertise_voter_address(config, settings, &mut registration.endpoints);
         let others = Arc::new(OtherControllers::new(config.node_id, settings, QUORUM_MESSAGE));
         let peers = peer_settings(config, &registration.endpoints, others.clone(), listeners).await?;
-        Ok(Some((ClusterController { others, registration, first_users: Vec::new(), restored: None }, peers)))
+        let own =
+            ClusterController { others, peers: peers.clone(), registration, first_users: Vec::new(), restored: None };
+        Ok(Some((own, peers)))
     }
 
     /// Starts the background work. The only voter of a quorum is active when this returns.
@@ -64,6 +68,10 @@ impl ClusterController {
         let mut registered_with = controller.quorum().leader().filter(|leader| leader.id == self.registration.id);
         if let Some(leader) = &registered_with {
             self.register(&controller, leader).await?;
+            let image = controller.image();
+            if image.controllers.keys().all(|id| *id == leader.id) {
+                supervisor.fail_with(find_second_cluster(leader.id, image.cluster_id.clone(), self.peers.clone()));
+            }
         }
         supervisor.run(controller.clone().run_cluster_duties());
         supervisor.fail_with(async move {
@@ -134,4 +142,16 @@ impl ClusterController {
             .with_listeners(listeners.collect())
             .with_features(features.collect())
     }
+}
+
+/// Ends only if this controller, which has always been alone, is listed with one that has run alone too. Each would keep its own records,
+/// and look healthy. The question is asked once this node responds itself, so the later of two nodes always gets an answer.
+async fn find_second_cluster(id: BrokerId, cluster: ClusterId, peers: PeerSettings) -> String {
+    let Some((voter, other)) = quorum::ask_for_foreign_voter(id, &cluster, &peers).await else {
+        return std::future::pending().await;
+    };
+    format!(
+        "node {voter} in controller.quorum.voters belongs to the cluster {other}, but this data directory to the cluster {cluster}. \
+         Brokers that have run alone cannot merge. Keep the data directory of one of them, and start the others with empty ones"
+    )
 }

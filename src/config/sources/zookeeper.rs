@@ -30,8 +30,8 @@ pub(super) fn check(settings: &Settings) -> Result<(), Error> {
     let message = format!(
         "{name}={} needs several brokers, but Klamm does not use ZooKeeper, so each broker would run alone, with its own records. To \
          form a cluster, replace zookeeper.connect with controller.quorum.voters=1@HOST1:9093,2@HOST2:9093,3@HOST3:9093, \
-         process.roles=broker,controller and controller.listener.names=CONTROLLER, and add CONTROLLER://:9093 to listeners. For a \
-         single broker, remove zookeeper.connect",
+         process.roles=broker,controller and controller.listener.names=CONTROLLER, and add CONTROLLER://:9093 to listeners. Only \
+         one broker can keep a data directory that Klamm has used. For a single broker, remove zookeeper.connect",
         settings.number(name)
     );
     Err(settings.invalid("zookeeper.connect", message))

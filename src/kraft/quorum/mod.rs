@@ -33,7 +33,7 @@ mod tests;
 pub use engine::{Voter, VoterEndpoint};
 pub use error::{Error, ProposeError, VoterError};
 pub use node::{Leader, QuorumMember};
-pub use peers::discovery::{ask_cluster_id, find_cluster_id, wait_for_leader};
+pub use peers::discovery::{ask_cluster_id, ask_for_foreign_voter, find_cluster_id, wait_for_leader};
 pub use peers::survey::{History, OtherController};
 pub(crate) use recovery::skip_epochs;
 pub use recovery::{Losses, Recovery, SKIPPED_EPOCHS};

@@ -4,12 +4,13 @@ use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use tempfile::TempDir;
 
 use crate::support::broker::Broker;
-use crate::support::cluster::{Node, Role, reserve_address};
+use crate::support::cluster::{Cluster, Node, Role, reserve_address};
 use crate::support::nodes::{batch, replicated, start_broker, wait_until_in_sync, write};
 use crate::support::raw::Client;
 use crate::support::requests::{
     Topic, create_request, create_request_on, fetch, new_name, produce, values, wait_until_led,
 };
+use crate::support::wait_until;
 
 const SETTINGS: [&str; 3] =
     ["controller.listener.names=CONTROLLER", "broker.session.timeout.ms=2000", "replica.lag.time.max.ms=2000"];
@@ -108,4 +109,18 @@ fn a_broker_that_stays_alone_has_a_coordinator_for_groups() {
     crate::support::wait_until("__consumer_offsets exists with one replica", || {
         client.call(&request, 3).error_code == 0
     });
+}
+
+#[test]
+fn brokers_that_have_run_alone_do_not_pose_as_one_cluster() {
+    let [one, two] = [1, 2].map(|id| Node::new(id).start().into_directory());
+    let site = Cluster::combined();
+    let mut one = site.node(1).in_directory(one).start();
+    let mut two = site.node(2).in_directory(two).spawn();
+    wait_until("a node has stopped", || !two.is_running());
+    assert!(two.log().contains("node 1 in controller.quorum.voters belongs to the cluster"), "{}", two.log());
+    drop(two);
+
+    let _joined = site.node(2).start();
+    assert!(one.is_running());
 }

@@ -107,6 +107,25 @@ pub async fn ask_cluster_id(id: BrokerId, settings: &PeerSettings) -> Option<Clu
     }
 }
 
+/// Asks once whether a configured voter other than `id` has the metadata of another cluster. Returns that voter and its cluster.
+pub async fn ask_for_foreign_voter(
+    id: BrokerId,
+    cluster: &ClusterId,
+    settings: &PeerSettings,
+) -> Option<(BrokerId, ClusterId)> {
+    let voters = settings.initial_voters.iter().filter(|(voter, _)| **voter != id);
+    let mut responses = ask_all(settings, voters.map(|(_, address)| address.clone()).collect());
+    while let Some((_, response)) = responses.next().await {
+        if let Ok(status) = response
+            && !status.is_new
+            && status.cluster != *cluster
+        {
+            return Some((status.id, status.cluster));
+        }
+    }
+    None
+}
+
 /// Waits until the other controllers of this cluster have an active one.
 pub async fn wait_for_leader(id: BrokerId, cluster: &ClusterId, settings: &PeerSettings) {
     let mut waiting = Waiting::new(settings);
