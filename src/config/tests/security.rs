@@ -139,6 +139,8 @@ fn a_listener_whose_name_suggests_security_needs_a_protocol() {
         ("CLIENTS_SCRAM", "SASL_SSL"),
         ("OAUTH2", "SASL_SSL"),
         ("SECURE", "SASL_SSL"),
+        ("KERBEROS", "SASL_SSL"),
+        ("AUTH", "SASL_SSL"),
         ("SASL_NO_TLS", "SASL_SSL"),
         ("EXTERNALSSL", "SSL"),
         ("MTLS", "SSL"),
@@ -171,7 +173,7 @@ fn a_listener_whose_name_suggests_security_needs_a_protocol() {
         assert!(from_overrides(&to_controller).unwrap_err().contains(&format!("{name}:SASL_SSL")));
         assert!(from_file(&format!("{section}protocol = 'PLAINTEXT'")).unwrap().listeners[0].has_misleading_name());
     }
-    for name in ["NO_TLS", "NON-SSL", "NOSASL", "INSECURE", "ACCESSLOG"] {
+    for name in ["NO_TLS", "NON-SSL", "NOSASL", "NOT_SECURE", "WITHOUT_SSL", "INSECURE", "AUTHORS", "ACCESSLOG"] {
         let config = from_file(&format!("[[listener]]\nname = '{name}'\nbind = '127.0.0.1:1'")).unwrap();
         assert!(!config.listeners[0].has_misleading_name(), "{name}");
     }

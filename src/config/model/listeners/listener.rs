@@ -171,7 +171,7 @@ impl Suggested {
         let mut is_negated = false;
         for word in name.split(|letter: char| !letter.is_ascii_alphabetic()) {
             words.extend(Some(word).filter(|_| !is_negated));
-            is_negated = matches!(word, "NO" | "NON");
+            is_negated = matches!(word, "NO" | "NON" | "NOT" | "WITHOUT");
         }
         let has = |marks: &[&str]| {
             let has_mark = |word: &str, mark: &str| {
@@ -181,8 +181,10 @@ impl Suggested {
         };
         Suggested {
             tls: has(&["SSL", "TLS"]),
-            sasl: has(&["SASL", "SCRAM", "OAUTH"]),
-            either: words.iter().any(|word| matches!(*word, "SECURE" | "SECURED")),
+            sasl: has(&["SASL", "SCRAM", "OAUTH", "KERBEROS", "GSSAPI"]),
+            either: words
+                .iter()
+                .any(|word| matches!(*word, "SECURE" | "SECURED" | "ENCRYPTED" | "AUTH" | "AUTHENTICATED")),
         }
     }
 }
