@@ -116,7 +116,8 @@ fn user_hint(name: &str) -> Option<&'static str> {
 
 /// As [`user_hint`]. A stored name with a comma may be right, but a typed one is a list.
 fn new_user_hint(name: &str) -> Option<&'static str> {
-    user_hint(name).or((name.contains(',') && !name.contains('=')).then_some("name one user at a time"))
+    let is_list = name.contains(",User:") || name.contains(";User:") || (name.contains(',') && !name.contains('='));
+    user_hint(name).or(is_list.then_some("name one user at a time"))
 }
 
 /// Whether a name begins like the subject of a certificate, such as `CN=duke`. Its values may contain a star: `CN=*.example.com`.
