@@ -78,9 +78,13 @@ pub fn make_private(path: &Path) -> io::Result<()> {
     take_rights(path, 0o077)
 }
 
-/// Closes a file or a directory to the users outside its group.
-pub fn close_to_others(path: &Path) -> io::Result<()> {
-    take_rights(path, 0o007)
+/// Closes a directory to the users outside its group. If it belongs to another user, as a mounted volume often does, this closes
+/// everything that the process creates from now on instead.
+pub fn close_to_others(directory: &Path) {
+    if take_rights(directory, 0o007).is_err() {
+        let earlier = rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
+        rustix::process::umask(earlier | rustix::fs::Mode::RWXO);
+    }
 }
 
 /// Whether every user can read this file, which also depends on the directories above it.

@@ -177,9 +177,7 @@ pub fn make_private(_: &Path) -> io::Result<()> {
 }
 
 /// It keeps the rights that it has inherited from its folder.
-pub fn close_to_others(_: &Path) -> io::Result<()> {
-    Ok(())
-}
+pub fn close_to_others(_: &Path) {}
 
 pub fn is_public(_: &Path) -> bool {
     false

@@ -72,8 +72,8 @@ impl Mirrors {
         if !configs.is_empty() {
             // Consumers arrive with the member ids that the source has given them.
             local.groups.let_unknown_members_rejoin();
-            // The source may protect its records. The mode of a directory that belongs to another user is that user's choice.
-            let _ = crate::system::close_to_others(&local.partitions.config().data_dir);
+            // The source may protect its records.
+            crate::system::close_to_others(&local.partitions.config().data_dir);
         }
         let local = Arc::new(local);
         let links = configs.iter().map(|config| Arc::new(Link::new(config.clone(), local.clone()))).collect();

@@ -130,8 +130,8 @@ impl Restore<'_> {
         if self.unfinished()?.is_some_and(|other| other != bucket_id) {
             return Err(Error::NotEmpty(self.path.to_owned()));
         }
-        // A new directory is private. The mode of one that belongs to another user is that user's choice.
-        let _ = crate::system::close_to_others(self.path);
+        // Only a new directory is private already.
+        crate::system::close_to_others(self.path);
         self.write_lease(bucket_id, Stage::Restoring)?;
         let names =
             plans.iter().map(|(plan, _)| plan.name.to_string()).chain([LOCK, bucket_mark::FILE_NAME].map(String::from));
