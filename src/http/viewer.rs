@@ -79,6 +79,11 @@ impl Viewer {
         matches!(self.login, Login::User(_))
     }
 
+    /// Whether the viewer has only the ACLs of a client without a login.
+    pub(super) fn is_anonymous(&self) -> bool {
+        self.is_limited() && self.principal() == Principal::anonymous()
+    }
+
     /// Whether the viewer has a permission.
     pub(super) fn allows(&self, authorizer: &Authorizer, operation: Operation, resource: Resource<'_>) -> bool {
         match &self.login {

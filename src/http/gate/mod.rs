@@ -265,6 +265,10 @@ pub(super) async fn guard(
 ) -> Response {
     let image = state.running.get().map(|running| running.context.services.image());
     match state.gate.admit(request.headers(), &peer, image).await {
+        // A browser asks for a login only after this status.
+        Ok(viewer) if viewer.is_anonymous() && request.uri().query() == Some("login") => {
+            HttpError::new(StatusCode::UNAUTHORIZED, state.gate.advice(&peer)).into_response()
+        }
         Ok(viewer) => {
             request.extensions_mut().insert(viewer.clone());
             let mut response = next.run(request).await;

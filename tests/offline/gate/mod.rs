@@ -119,6 +119,16 @@ fn open_needs_no_login() {
     Row { address: ALL_ADDRESSES, admin, console: [Operator; 7], registry: WITH_ANONYMOUS, ..DEFAULTS }.check();
 }
 
+#[test]
+fn an_anonymous_visitor_is_told_what_is_hidden_and_can_log_in() {
+    let scene = Scene::new(&Row { listeners: &["SASL_PLAINTEXT", "PLAINTEXT"], ..DEFAULTS });
+    let [[anonymous, _], [alice, _]] = ["no login", "alice:alice-secret"].map(|visitor| scene.doors(visitor));
+    let (_, page) = anonymous.get("/");
+    assert!(page.contains("./?login") && page.contains("health is hidden"), "{page}");
+    assert!(!page.contains("Nothing needs attention") && !anonymous.get("/topics").1.contains("no topics yet"));
+    assert_eq!([anonymous.get("/?login").0, alice.get("/?login").0], [401, 200]);
+}
+
 /// A broker with the topic `salaries`, its subject, and the group `payroll`.
 struct Scene {
     secured: Secured,

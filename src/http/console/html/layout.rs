@@ -4,7 +4,7 @@ use super::text::{iso_time, time};
 use crate::RunningBroker;
 use crate::console::address::Address;
 use crate::console::assets;
-use crate::security::{Operation, Principal, Resource};
+use crate::security::{Operation, Resource};
 use crate::types::TimestampMs;
 use crate::viewer::Viewer;
 use maud::{DOCTYPE, Markup, html};
@@ -12,10 +12,6 @@ use maud::{DOCTYPE, Markup, html};
 /// Why the console offers no changes.
 pub(in crate::console) const READ_ONLY: &str = "The console is read-only. To allow changes, start the broker with --admin-write \
     or KLAMM_ADMIN_WRITE=true, or set write = true under [admin].";
-
-/// Why a viewer without a login sees little.
-const ANONYMOUS: &str = "You are not logged in, so you see what the ACLs allow User:ANONYMOUS. To log in as a Kafka user, set \
-    acls = true under [admin].";
 
 /// The sections in the navigation bar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,7 +119,7 @@ impl Frame<'_> {
                     }
                     main #content {
                         h1 { (head.heading) }
-                        @if self.is_anonymous() { p.note { (ANONYMOUS) } }
+                        @if let Some(note) = self.note_for_anonymous() { (note) }
                         @if !tabs.is_empty() {
                             nav.tabs aria-label="Related pages" { @for (address, name) in tabs {
                                 a href=(address) aria-current=[(name == current).then_some("page")] { (name) }
@@ -152,8 +148,16 @@ impl Frame<'_> {
         self.access?.1.user()
     }
 
-    fn is_anonymous(&self) -> bool {
-        self.access.is_some_and(|(_, viewer)| viewer.is_limited() && viewer.principal() == Principal::anonymous())
+    /// Why a viewer without a login sees little, and how to see more.
+    fn note_for_anonymous(&self) -> Option<Markup> {
+        let (running, _) = self.access.filter(|(_, viewer)| viewer.is_anonymous())?;
+        let config = &running.context.services.config;
+        let has_logins = config.listeners.iter().any(|one| config.is_for_clients(one) && one.sasl.is_some());
+        Some(html! { p.note {
+            "You are not logged in, so you see what the ACLs allow User:ANONYMOUS. "
+            @if has_logins { a href="./?login" { "Log in as a Kafka user" } "." }
+            @else { "To see more, set password under [admin]. The schema registry then needs it too." }
+        } })
     }
 
     fn navigation(&self, current: Section) -> Markup {

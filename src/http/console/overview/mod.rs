@@ -153,7 +153,7 @@ impl Page for Overview {
             @if let Some(load) = charted { (live("charts", charts(&request.address, heading, &load.charts))) }
             (live("top", html! {
                 div.halves {
-                    div { h2 { "Busiest topics" } (self.render_topics()) }
+                    div { h2 { "Busiest topics" } (self.render_topics(request)) }
                     div {
                         h2 { "Groups with the largest lag" }
                         @if !is_broker { p.empty { "Open this page on a broker to see groups." } }
@@ -176,7 +176,8 @@ impl Overview {
         };
         html! {
             @if self.findings.is_empty() {
-                @if request.failed_brokers.lock().is_empty() { p.well { "Nothing needs attention." } }
+                @if self.broker.is_none() { p.note { "The cluster's health is hidden: it needs the permission Describe on the cluster." } }
+                @else if request.failed_brokers.lock().is_empty() { p.well { "Nothing needs attention." } }
             } @else {
                 ol.findings aria-label="What needs attention" { @for finding in &self.findings { li {
                     (harm(finding.harm))
@@ -189,10 +190,15 @@ impl Overview {
         }
     }
 
-    fn render_topics(&self) -> Markup {
+    fn render_topics(&self, request: &PageRequest) -> Markup {
         const COLUMNS: [Column; 3] = [Column::text("Topic"), Column::number("Written"), Column::number("Size")];
         html! {
-            @if self.busiest_topics.is_empty() { p.empty { "There are no " a href="topics" { "topics" } " yet." } } @else {
+            @if self.busiest_topics.is_empty() {
+                p.empty {
+                    "There are no " a href="topics" { "topics" }
+                    @if request.viewer.is_limited() { " that your ACLs let you describe." } @else { " yet." }
+                }
+            } @else {
                 (table("Busiest topics", &COLUMNS, html! { @for topic in &self.busiest_topics { tr {
                     th scope="row" { a href=(format!("topics/{}", topic.name)) { (topic.name) } }
                     td.number { (topic.written()) }

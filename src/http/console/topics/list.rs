@@ -74,7 +74,10 @@ impl Page for Topics {
         let internal = html! {
             label.check { input type="checkbox" name="internal" value="1" checked[address.query.has("internal")]; "Internal topics" }
         };
-        let hint = html! { "There are no topics yet. Create one " @if may_write { "above." } @else { "with " code { "klamm topic create" } "." } };
+        let hint = html! {
+            @if request.viewer.is_limited() { "There are no topics that your ACLs let you describe." }
+            @else { "There are no topics yet. Create one " @if may_write { "above." } @else { "with " code { "klamm topic create" } "." } }
+        };
         html! {
             div.toolbar { (name_filter(address, "topics", internal)) @if may_write { (create_form(request)) } }
             (live("list", html! {
