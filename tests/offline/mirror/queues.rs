@@ -65,6 +65,15 @@ fn a_promotion_waits_for_a_dead_letter_topic_that_is_not_mirrored() {
 }
 
 #[test]
+fn a_promotion_waits_for_a_default_of_the_source_that_the_target_does_not_allow() {
+    let long = ["group.share.max.record.lock.duration.ms=120000", "group.share.record.lock.duration.ms=120000"];
+    let pair = Pair::with_source(source(&long, QUEUE), "");
+    wait_for_row(&pair.here, "groups", &json!({"group": "workers", "state": "behind", "cause": "lock.duration.ms"}));
+    let checked = pair.here.run("klamm mirror check prod 2>&1");
+    assert!(checked.code == Some(1) && checked.output.contains("lock.duration.ms"), "{}", checked.output);
+}
+
+#[test]
 fn offsets_follow_while_the_source_denies_access_to_the_settings() {
     let commands = format!(
         "{QUEUE}

@@ -1,7 +1,7 @@
 //! Tries whether the settings of a share group can be copied.
 
 use super::{Check, Target};
-use crate::client::admin::{Admin, GroupSetting};
+use crate::client::admin::Admin;
 use crate::config::{DEAD_LETTER_TOPIC, MirrorConfig, check_group_configs};
 use crate::mirror::groups::settings;
 use std::collections::BTreeMap;
@@ -24,8 +24,8 @@ impl Check {
             Ok(settings) => settings,
             Err(error) => return self.problems.push(settings::failure(&error)),
         };
-        for GroupSetting { name, value, is_override } in settings {
-            let Some(value) = value.filter(|_| is_override) else { continue };
+        for (name, value) in settings::wanted(settings, target.config) {
+            let Some(value) = value else { continue };
             if name == DEAD_LETTER_TOPIC && !value.is_empty() && !self.topics.contains_key(&value) {
                 self.notes
                     .push(format!("the dead-letter topic {value} of group {group} is not copied. Create it here"));

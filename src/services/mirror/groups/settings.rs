@@ -11,10 +11,10 @@ use super::offsets::Comparison;
 use super::reading::SourceGroup;
 use crate::client::Error;
 use crate::client::admin::{Admin, Commits, GroupSetting, SettingChanges};
-use crate::config::{BrokerConfig, GROUP_SETTINGS, MirrorConfig, MirrorState, check_group_configs, group_entries};
+use crate::config::{BrokerConfig, GROUP_SETTINGS, MirrorConfig, MirrorState, group_entries};
 use std::collections::BTreeMap;
 
-/// The source's defaults for these become settings of the group, if they differ from those here and are within the limits here.
+/// The source's defaults for these become settings of the group, if they differ from those here.
 const WITH_DEFAULTS: [&str; 2] = ["share.delivery.count.limit", "share.record.lock.duration.ms"];
 
 impl Round<'_> {
@@ -79,12 +79,11 @@ pub(in crate::mirror) fn failure(error: &impl std::fmt::Display) -> String {
 }
 
 /// The value that each setting of the `source` should have here; `None` for the default.
-fn wanted(source: Vec<GroupSetting>, broker: &BrokerConfig) -> SettingChanges {
+pub(in crate::mirror) fn wanted(source: Vec<GroupSetting>, broker: &BrokerConfig) -> SettingChanges {
     let defaults = group_entries(&BTreeMap::new(), broker);
     let is_needed_default = |name: &String, value: &String| {
         WITH_DEFAULTS.contains(&name.as_str())
             && defaults.iter().any(|default| default.name == name && default.value.as_ref() != Some(value))
-            && check_group_configs(&BTreeMap::from([(name.clone(), value.clone())]), broker).is_ok()
     };
     let choose = |GroupSetting { name, value, is_override }| {
         let value = value.filter(|value| is_override || is_needed_default(&name, value));
