@@ -8,6 +8,7 @@
 mod backup_stamp;
 mod batch;
 mod duration;
+pub mod encoding;
 mod finding;
 mod group;
 pub mod json_path;

@@ -17,7 +17,7 @@ pub fn format(offsets: &BTreeMap<Partition, i64>) -> String {
 pub fn parse(text: &str, group: &str) -> Result<BTreeMap<Partition, i64>, String> {
     let mut offsets = BTreeMap::new();
     let mut width = None;
-    for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim)) {
+    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
         // Spreadsheets fill each line up to the last column that was ever used.
         let line = line.trim_end_matches([',', ';', ' ', '\t']);
         let fields = fields_from_end(line);
@@ -75,7 +75,7 @@ mod tests {
             format(&expected).as_str(),
             "\"a\",0,7\r\n\r\na,1,0",
             "Topic;Partition;Offset\na; 0; 7\na;1;0\n;;\n",
-            "\u{feff}a,0,7,,\r\na,1,0,,\r\n,,,,\r\n",
+            "a,0,7,,\r\na,1,0,,\r\n,,,,\r\n",
             "Topic;Partition;Offset;\na;0;7; \na;1;0\n",
             "# saved\na 0 7\na\t1\t0\n",
             "\"g,1\",a,0,7\nother,a,0,9\n\"g,1\",a,1,0\n",

@@ -1,24 +1,31 @@
 //! Reads a password for `klamm user set` and `klamm profile set`.
 
+use crate::types::encoding::{NotText, TextReader};
 use crate::{Failure, usage};
-use std::io::{self, BufRead, ErrorKind, IsTerminal};
+use std::io::{self, BufRead, BufReader, IsTerminal, Stdin};
+use std::sync::{LazyLock, Mutex, PoisonError};
+
+/// A command can read several passwords, and only the start of the input tells their encoding.
+static INPUT: LazyLock<Mutex<Input>> =
+    LazyLock::new(|| Mutex::new(BufReader::new(TextReader::new(BufReader::new(io::stdin())))));
+
+type Input = BufReader<TextReader<BufReader<Stdin>>>;
 
 /// Prompts on a terminal, and otherwise reads a line of standard input.
 ///
 /// # Errors
-/// The password is empty, or is not in UTF-8.
+/// The password is empty, or is not text.
 pub(crate) fn read(prompt: &str) -> Result<String, Failure> {
     let password = if io::stdin().is_terminal() { rpassword::prompt_password(prompt)? } else { read_line()? };
     if password.is_empty() { Err(usage("the password is empty")) } else { Ok(password) }
 }
 
 fn read_line() -> io::Result<String> {
-    let mut line = Vec::new();
-    io::stdin().lock().read_until(b'\n', &mut line)?;
-    // UTF-16 without a byte order mark can be valid UTF-8, but has zero bytes.
-    let text = str::from_utf8(&line).ok().filter(|text| !text.contains('\0')).ok_or_else(|| {
-        let message = "the password is not in UTF-8: convert it, for instance with iconv -f UTF-16 -t UTF-8";
-        io::Error::new(ErrorKind::InvalidData, message)
-    })?;
-    Ok(text.trim_start_matches('\u{feff}').lines().next().unwrap_or_default().to_owned())
+    let mut line = String::new();
+    INPUT.lock().unwrap_or_else(PoisonError::into_inner).read_line(&mut line)?;
+    if line.contains('\0') {
+        return Err(NotText::Zeros.into());
+    }
+    // Each of several files that were joined can have a mark.
+    Ok(line.trim_start_matches('\u{feff}').lines().next().unwrap_or_default().to_owned())
 }

@@ -7,6 +7,7 @@
 use super::quotes::{StrayQuote, StrictQuotes};
 use crate::input::encoding::Encoders;
 use crate::tools::schema::{ColumnType, Json};
+use crate::types::encoding::{NotText, TextReader};
 use clap::Args;
 use csv::{ReaderBuilder, StringRecord};
 use std::io::{self, BufRead, BufReader, Cursor, Read};
@@ -40,10 +41,10 @@ pub(super) struct TableOptions {
 pub(super) enum TableError {
     #[error(transparent)]
     Read(#[from] io::Error),
-    #[error("the input is encoded as UTF-16, or is not text: save it as CSV in UTF-8")]
-    NotText,
-    #[error("row {0} has another encoding: save the input as CSV in UTF-8")]
-    Encoding(u64),
+    #[error(transparent)]
+    NotText(NotText),
+    #[error("row {0}: {1}")]
+    Encoding(u64, NotText),
     #[error(
         "row {0} has a quote that does not end with its cell: close it, and write each quote inside the cell twice"
     )]
@@ -171,7 +172,7 @@ fn read_rows(
     chosen: Option<u8>,
     rows: &mpsc::Sender<Result<Row, TableError>>,
 ) -> Result<(), TableError> {
-    let mut source = BufReader::new(source);
+    let mut source = BufReader::new(TextReader::new(BufReader::new(source)));
     let mut start = read_first_line(&mut source)?;
     let mut separator = chosen;
     // Excel's way to declare the separator.
@@ -184,14 +185,17 @@ fn read_rows(
     let delimiter = separator.unwrap_or(b',');
     let input = StrictQuotes::new(Cursor::new(start).chain(source), delimiter);
     let reader = ReaderBuilder::new().delimiter(delimiter).has_headers(false).flexible(true).from_reader(input);
-    for (number, cells) in (1..).zip(reader.into_byte_records()) {
+    for (number, cells) in (1..).zip(reader.into_records()) {
         let cells = cells.map_err(|error| match error.kind() {
             csv::ErrorKind::Io(cause) if cause.get_ref().is_some_and(|cause| cause.is::<StrayQuote>()) => {
                 separator.map_or(TableError::Separator, |_| TableError::OpenQuote(number))
             }
+            csv::ErrorKind::Io(cause) => match not_text(cause) {
+                Some(cause) => TableError::Encoding(number, cause),
+                None => TableError::Read(error.into()),
+            },
             _ => TableError::Read(error.into()),
         })?;
-        let cells = StringRecord::from_byte_record(cells).map_err(|_| TableError::Encoding(number))?;
         let text = cells.as_slice();
         if text.trim().is_empty() {
             continue;
@@ -207,17 +211,25 @@ fn read_rows(
     Ok(())
 }
 
-/// The first line that is not blank, without a byte order mark.
+fn not_text(error: &io::Error) -> Option<NotText> {
+    error.get_ref()?.downcast_ref().copied()
+}
+
+/// The first line that is not blank.
 fn read_first_line(source: &mut impl BufRead) -> Result<Vec<u8>, TableError> {
     loop {
         let mut line = Vec::new();
-        source.read_until(b'\n', &mut line)?;
-        if line.contains(&0) || line.starts_with(b"\xff\xfe") {
-            return Err(TableError::NotText);
+        // Malformed text fails again when the rows are read, and then has the number of its row.
+        if let Err(error) = source.read_until(b'\n', &mut line)
+            && not_text(&error).is_none()
+        {
+            return Err(error.into());
         }
-        let text = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line);
-        if line.is_empty() || !text.trim_ascii().is_empty() {
-            return Ok(text.to_vec());
+        if line.contains(&0) {
+            return Err(TableError::NotText(NotText::Zeros));
+        }
+        if line.is_empty() || !line.trim_ascii().is_empty() {
+            return Ok(line);
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::contents::{during, found};
 use crate::tools::schema::{Error, ProtoFile, Registry, path_segment, read_imports, without_comments};
+use crate::types::encoding;
 use crate::{Failure, usage};
 use clap::Args;
 use serde_json::{Value, json};
@@ -49,11 +50,7 @@ impl NewSchema {
         if read.map_err(|error| failure(&error))? as u64 == FILE_BYTES_MAX {
             return Err(failure(&"it is too large for a schema"));
         }
-        let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-        let text = text
-            .ok_or_else(|| failure(&"it is not UTF-8. Save it as UTF-8"))?
-            .trim_start_matches('\u{feff}')
-            .to_owned();
+        let text = encoding::decode(&bytes).map_err(|cause| failure(&cause))?;
         let format = self.format(&text)?;
         let imports = if format == "PROTOBUF" {
             read_imports(&self.file, &text, |name| self.takes_file(name))

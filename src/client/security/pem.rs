@@ -5,6 +5,7 @@
 //! * lines can end with CRLF, with blanks or with the two characters `\n`, and the text can be UTF-16, as Notepad saves it;
 //! * a damaged block is an error. Only blocks in comments (`#`) are skipped.
 
+use crate::types::encoding::decode_with_latin_1;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 
@@ -26,11 +27,10 @@ pub(super) enum Content {
 /// The blocks of a text, in order.
 ///
 /// # Errors
-/// A block has no end, or is not valid base64.
+/// The bytes are not text, or a block has no end or is not valid base64.
 pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Block>, String> {
-    // PEM is ASCII: without its zero bytes, UTF-16 is the same text.
-    let bytes: Vec<u8> = bytes.iter().copied().filter(|byte| *byte != 0).collect();
-    let text = String::from_utf8_lossy(&bytes);
+    // Programs in C may write the zero that ends their string.
+    let text = decode_with_latin_1(bytes.strip_suffix(b"\n\0").unwrap_or(bytes)).map_err(|cause| cause.to_string())?;
     let mut blocks = Vec::new();
     for (index, begun) in text.split("-----BEGIN ").skip(1).enumerate() {
         let Some((label, rest)) = begun.split_once("-----") else {
@@ -94,6 +94,8 @@ mod tests {
             ("a backslash before each line end", two.replace('\n', "\\\n").into_bytes()),
             ("nothing for line ends", two.replace('\n', "").into_bytes()),
             ("text between blocks", format!("subject=CN = a\n{BLOCK}\nissuer: b\n{BLOCK}").into_bytes()),
+            ("Latin-1 between blocks", [BLOCK.as_bytes(), b"friendlyName: f\xfcr\n", BLOCK.as_bytes()].concat()),
+            ("a zero at the end", format!("{two}\0").into_bytes()),
             ("UTF-16, little endian", utf16(u16::to_le_bytes)),
             ("UTF-16, big endian", utf16(u16::to_be_bytes)),
         ] {
@@ -108,6 +110,7 @@ mod tests {
             (BLOCK.replace("AQID", "AQ!D"), "PEM block 1 (CERTIFICATE) is not valid base64"),
             (format!("{BLOCK}{}", &BLOCK[..40]), "PEM block 2 (CERTIFICATE) has no END line"),
             (format!("{}{BLOCK}", &BLOCK[..40]), "PEM block 1 (CERTIFICATE) has no END line"),
+            (BLOCK.chars().flat_map(|letter| [letter, '\0']).collect(), "UTF-16 without a byte order mark"),
             ("-----BEGIN CERT".into(), "PEM block 1 has a damaged BEGIN line"),
         ] {
             let message = parse(text.as_bytes()).unwrap_err();

@@ -7,8 +7,8 @@
 use crate::config::{Password, TokenSource};
 use crate::security::http_client;
 use crate::system;
-use crate::types::shortened;
 use crate::types::text::without_login;
+use crate::types::{encoding, shortened};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use serde_json::Value;
@@ -38,11 +38,7 @@ pub(super) fn fetch(source: &TokenSource) -> Result<(String, Duration), Failure>
         (Some(command), _) => (run(&command.0)?, None),
         (None, Some(path)) => {
             let path = system::path_in_url(path);
-            (
-                std::fs::read_to_string(&path)
-                    .map_err(|error| Failure::Lasting(format!("{}: {error}", path.display())))?,
-                None,
-            )
+            (encoding::read(&path).map_err(|error| Failure::Lasting(format!("{}: {error}", path.display())))?, None)
         }
         (None, None) => request(source)?,
     };

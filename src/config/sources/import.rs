@@ -36,14 +36,14 @@ const DIFFERENT_DEFAULTS: &[(&str, &str)] = &[
     ("log.dirs", "log.dirs is not set: Kafka would write to /tmp/kafka-logs, Klamm writes to ./klamm-data."),
 ];
 
-/// Converts a `server.properties` in UTF-8 or Latin-1.
+/// Converts a `server.properties` to TOML.
 ///
 /// # Errors
 /// The file could not be read, or all errors in it, each with its location.
 pub fn import_file(path: &Path) -> Result<Imported, Vec<Error>> {
     let name = path.display().to_string();
     let bytes = std::fs::read(path).map_err(|error| vec![Error::Read { file: name.clone(), error }])?;
-    let text = text::decode_properties(&name, bytes).map_err(|error| vec![error])?;
+    let text = text::decode_properties(&name, &bytes).map_err(|error| vec![error])?;
     if (properties::has_sections(&text) || !has_its_name(path))
         && let Ok(file) = file::parse(&name, &text)
     {

@@ -107,14 +107,14 @@ fn read(path: &Path) -> Result<File, Vec<Error>> {
     let name = path.display().to_string();
     let bytes = std::fs::read(path).map_err(|error| vec![Error::Read { file: name.clone(), error }])?;
     if properties_file::has_its_name(path) {
-        let text = text::decode_properties(&name, bytes).map_err(|error| vec![error])?;
+        let text = text::decode_properties(&name, &bytes).map_err(|error| vec![error])?;
         return if properties::has_sections(&text) {
             file::parse(&name, &text)
         } else {
             properties_file::parse_properties(&name, &text)
         };
     }
-    file::parse(&name, &text::decode_toml(&name, bytes).map_err(|error| vec![error])?)
+    file::parse(&name, &text::decode_toml(&name, &bytes).map_err(|error| vec![error])?)
 }
 
 fn first(errors: Vec<Error>) -> Error {

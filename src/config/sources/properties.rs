@@ -33,7 +33,7 @@ pub struct Property {
     pub column: usize,
 }
 
-/// Reads the properties of a file in UTF-8 or Latin-1, with or without a byte order mark.
+/// Reads the properties of a file in UTF-8, Latin-1, or UTF-16 with a byte order mark.
 ///
 /// # Errors
 /// The file could not be read, or is not a text file.

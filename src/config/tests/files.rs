@@ -54,6 +54,7 @@ fn a_server_properties_works_as_configuration_file() {
     for (name, bytes) in [
         ("server.properties", PROPERTIES.into()),
         ("latin1.properties", latin1(PROPERTIES)),
+        ("wide.properties", format!("\u{feff}{PROPERTIES}").encode_utf16().flat_map(u16::to_le_bytes).collect()),
         ("WINDOWS.PROPERTIES.bak", PROPERTIES.replace('\n', "\r\n").into_bytes()),
         ("mac.properties", PROPERTIES.replace('\n', "\r").into_bytes()),
     ] {

@@ -30,7 +30,7 @@ fn properties_are_parsed_as_in_java() {
     for (text, expected) in recorded_cases("properties") {
         // Java rejects an invalid escape; here it stands for itself.
         let Some(expected) = expected else { continue };
-        let text = text::decode_properties("f", text.into_bytes()).unwrap();
+        let text = text::decode_properties("f", text.as_bytes()).unwrap();
         let pairs = properties::parse(&text).into_iter().filter_map(|line| match line {
             Line::Pair(pair) => Some((pair.name, pair.value)),
             Line::Blank | Line::Comment(_) => None,

@@ -1,6 +1,7 @@
 //! Schemas from `.avsc` and `.proto` files, for plain Avro and Protobuf without a registry.
 
 use super::{ColumnType, Error, Format, ProtoFile, Tagged, avro, protobuf};
+use crate::types::encoding;
 use std::path::Path;
 
 /// A schema from a file.
@@ -127,12 +128,7 @@ impl Codec {
 }
 
 fn read_text(path: &Path) -> Result<String, String> {
-    let bytes = std::fs::read(path).map_err(|error| error.to_string())?;
-    if bytes.contains(&0) {
-        return Err("it is encoded as UTF-16, or is not text: save it as UTF-8".into());
-    }
-    let text = String::from_utf8(bytes).map_err(|_| "it has another encoding: save it as UTF-8")?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    encoding::read(path).map_err(|error| error.to_string())
 }
 
 /// The names and texts of the wanted imports of a Protobuf schema, also indirect ones, that are in its directory or one above it. The

@@ -28,9 +28,10 @@ fn csv_gives_the_same_records_however_it_was_saved() {
         "sep=|\rid|name|total\r007|Zoë, A|1.50\r8|true|\r",
     ];
     tables.iter().enumerate().for_each(|(at, table)| shell.write(&format!("{at}.csv"), table));
+    shell.write("wide.csv", utf16(tables[0]));
     shell.output("klamm produce t --csv --key-column ID --numbers total *.csv; klamm produce t --csv");
     let expected = r#"007 {"id":"007","name":"Zoë, A","total":1.50} 8 {"id":"8","name":"true","total":null} "#;
-    assert_eq!(shell.output("klamm consume t -e -f '%k %s '"), expected.repeat(tables.len()));
+    assert_eq!(shell.output("klamm consume t -e -f '%k %s '"), expected.repeat(tables.len() + 1));
     shell.write("quotes", "a,b\n5\" disk,\"\"\"x\"\",\ny\"");
     shell.output("klamm produce q --csv quotes");
     assert_eq!(shell.output("klamm consume q -e -f %s"), r#"{"a":"5\" disk","b":"\"x\",\ny"}"#);
@@ -43,8 +44,11 @@ fn csv_that_could_be_misread_is_refused_with_the_cause() {
         {"name": "b", "type": {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}}]}"#;
     shell.write("price.avsc", format!("/* a licence */\n// a note\n{price}"));
     for (table, options, cause) in [
-        (&utf16("a,b\n1,2\n")[..], "", "UTF-16"),
-        (b"a,b\nZo\xeb,2\n", "", "row 2 has another encoding"),
+        (&utf16("a,b\n1,2\n")[2..], "", "UTF-16 without a byte order mark"),
+        (&utf16("a,b\n1,2\n")[..15], "", "row 2: the input begins as UTF-16"),
+        (b"a,b\nZo\xeb,2\n", "", "row 2: the input is not UTF-8"),
+        (b"a,b\rZo\xeb,2\r", "", "row 2: the input is not UTF-8"),
+        (b"\xe4,b\n1,2\n", "", "row 1: the input is not UTF-8"),
         (b"a,b\n1,\"2\n3,4\n", "", "row 2 has a quote"),
         (b"a,b\n1,\"x\n2,y\n3,\"z\"\n", "", "row 2 has a quote"),
         (b"a,b\n1,\"Big\" tv\n", "", "row 2 has a quote"),
@@ -91,5 +95,15 @@ fn schema_files_encode_and_decode_without_a_registry() {
     shell.fails("echo {} | klamm produce a --schema-file order.avsc", 2, "does not match order.avsc: $.zip");
     shell.fails("klamm produce a --schema order.avsc", 2, "--schema-file");
     shell.write("wide.avsc", utf16(AVRO));
-    shell.fails("klamm produce a --schema-file wide.avsc", 2, "UTF-16");
+    assert_eq!(shell.output("klamm consume a -n 1 --schema-file wide.avsc"), json);
+    shell.write("unmarked.avsc", &utf16(AVRO)[2..]);
+    shell.fails("klamm produce a --schema-file unmarked.avsc", 2, "UTF-16 without a byte order mark");
+}
+
+#[test]
+fn records_in_utf_16_are_not_transcoded() {
+    let (_broker, shell) = start();
+    shell.write("wide", utf16("Zoë\n"));
+    shell.output("klamm produce t wide; klamm consume t -e -f %s | cmp - wide");
+    shell.fails("klamm produce t < wide", 2, "UTF-16");
 }

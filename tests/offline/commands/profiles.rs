@@ -67,16 +67,21 @@ fn a_profile_keeps_its_protocol_and_expands_the_home_directory() {
 }
 
 #[test]
-fn a_password_on_standard_input_is_text_in_utf_8() {
+fn a_password_on_standard_input_is_text() {
     let broker = Broker::start_ours(&[]);
     let shell = Shell::new(broker.address());
     shell.write("marked", "\u{feff}sesame\r\n");
     let stored = shell.output("klamm profile set p sasl.password < marked; cat .config/klamm/profiles/p.*");
     assert_eq!(stored, "sasl.password=sesame\n");
+    shell.output(r"printf '\xff\xfea\0\r\0\n\0' | klamm profile set p sasl.password");
+    assert_eq!(shell.output("cat .config/klamm/profiles/p.*"), "sasl.password=a\n");
+    shell.output("(echo first; cat marked) | klamm profile set q sasl.password ssl.key.password");
+    let stored = shell.output("sort .config/klamm/profiles/q.*");
+    assert_eq!(stored, "sasl.password=first\nssl.key.password=sesame\n");
     for command in ["klamm profile set p sasl.password", "klamm user set ada"] {
         shell.fails(&format!("{command} < /dev/null"), 2, "the password is empty");
         shell.fails(&format!(r"printf '\xef\xbb\xbf\n' | {command}"), 2, "the password is empty");
-        shell.fails(&format!(r"printf '\xff\xfea\0' | {command}"), 1, "UTF-16");
+        shell.fails(&format!(r"printf '\xff\xfea\0b' | {command}"), 1, "UTF-16");
         shell.fails(&format!(r"printf 'a\0b\0' | {command}"), 1, "UTF-16");
     }
 }

@@ -162,7 +162,7 @@ The first row names the fields, and each further row becomes a JSON object. By d
 With an Avro or Protobuf schema, each cell is converted to the type of its field in the schema. If that type is a list or a nested record,
 write the cell as JSON.
 
-The input must be UTF-8, with or without a byte order mark. Empty rows are skipped, and text is not trimmed. At an invalid row, such as one
+The input is UTF-8, or UTF-16 with a byte order mark. Empty rows are skipped, and text is not trimmed. At an invalid row, such as one
 with too few cells or a decimal comma in a numeric column, the command writes the preceding rows, names the cause, and exits with 2.
 
 ## Schemas: Avro, Protobuf, JSON Schema

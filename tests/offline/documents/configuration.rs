@@ -35,7 +35,7 @@ the broker does not start.
 ### server.properties
 
 `--config` also accepts Kafka's `server.properties`: a file with `.properties` in its name and no sections, in UTF-8 or Latin-1. Unknown
-names are ignored with a warning.
+names are ignored with a warning. Like a TOML file, it may also be in UTF-16 with a byte order mark, as Windows PowerShell writes it.
 
 `klamm config import FILE` converts such a file to TOML. It comments out unknown names, and the
 [settings without effect](#settings-without-effect) that the broker would mention.

@@ -91,7 +91,7 @@ pub fn export_and_import(shell: &Shell) {
 
     shell.write("edited.csv", "\u{feff}topic;partition;offset\r\nsaved;0;99\r\n");
     assert!(shell.run("klamm group import saver edited.csv -y").errors.contains("99 becomes 9"));
-    shell.write("utf16.csv", b"\xff\xfes\0");
+    shell.write("utf16.csv", b"s\0a\0");
     shell.fails("klamm group import saver utf16.csv -y", 2, "UTF-16");
     shell.fails("printf 'saved,1,0\\nsaved,7,0' | klamm group import saver - -y", 2, "partition 7 of saved");
     assert_eq!(shell.output("klamm group export saver"), "saved,0,9\nsaved,1,4\n", "a wrong file changes nothing");

@@ -11,6 +11,7 @@ use super::jws::{Claims, Jwk, SignedToken, Unverified, parse_keys};
 use crate::config::KeySource;
 use crate::runtime::logging::{info, warn};
 use crate::security::http::http_client;
+use crate::types::encoding;
 use crate::types::text::without_login;
 use arc_swap::ArcSwap;
 use std::sync::{Arc, OnceLock};
@@ -120,7 +121,7 @@ impl Fetched {
 
 fn fetch(source: &KeySource) -> Result<Vec<Jwk>, String> {
     let text = match source {
-        KeySource::File(path) => std::fs::read_to_string(path).map_err(|error| error.to_string())?,
+        KeySource::File(path) => encoding::read(path).map_err(|error| error.to_string())?,
         KeySource::Url { url, truststore } => {
             let client = http_client(truststore.as_ref(), FETCH_TIME_MAX).map_err(|error| error.to_string())?;
             let response =

@@ -2,6 +2,7 @@
 
 use super::backend::{Backend, Condition, Listing, Objects, Request, Version};
 use super::buffers::Buffers;
+use crate::types::encoding::decode_with_latin_1;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, future, stream};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
@@ -164,8 +165,9 @@ fn may_lack_checksum(error: &str) -> bool {
 
 fn with_private_authorities(options: ClientOptions) -> Result<ClientOptions, String> {
     let Some(path) = std::env::var(CA_BUNDLE).ok().filter(|path| !path.trim().is_empty()) else { return Ok(options) };
-    let text = std::fs::read(path.trim()).map_err(|error| format!("could not read {CA_BUNDLE}: {error}"))?;
-    let found = Certificate::from_pem_bundle(text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text));
+    let text = std::fs::read(path.trim()).and_then(|bytes| Ok(decode_with_latin_1(&bytes)?));
+    let text = text.map_err(|error| format!("could not read {CA_BUNDLE}: {error}"))?;
+    let found = Certificate::from_pem_bundle(text.as_bytes());
     let found = found.ok().filter(|found| !found.is_empty()).ok_or(format!("{CA_BUNDLE} has no certificate in PEM"))?;
     Ok(found.into_iter().fold(options, ClientOptions::with_root_certificate))
 }
