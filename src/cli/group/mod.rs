@@ -76,6 +76,10 @@ Examples:
         after_help = "The file is from `klamm group export` or `kafka-consumer-groups.sh --export`. The group need not
 exist. An offset that is out of range is moved to the start or end of its partition, with a warning.
 
+If a header names the columns topic, partition and offset, they can have any order, and further ones are
+ignored. Of several groups, only the lines of this one count. Their column is named group, or is the first
+of four, before topic, partition and offset.
+
 Example:
   klamm group export billing | klamm group import billing-v2 - --yes"
     )]

@@ -91,6 +91,9 @@ pub fn export_and_import(shell: &Shell) {
 
     shell.write("edited.csv", "\u{feff}topic;partition;offset\r\nsaved;0;99\r\n");
     assert!(shell.run("klamm group import saver edited.csv -y").errors.contains("99 becomes 9"));
+    let named = "\u{feff}offset,note,partition,topic\r\n98,früh,0,saved\r\n";
+    shell.write("named.csv", named.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>());
+    assert!(shell.run("klamm group import saver named.csv -y").errors.contains("98 becomes 9"));
     shell.write("utf16.csv", b"s\0a\0");
     shell.fails("klamm group import saver utf16.csv -y", 2, "UTF-16");
     shell.fails("printf 'saved,1,0\\nsaved,7,0' | klamm group import saver - -y", 2, "partition 7 of saved");
