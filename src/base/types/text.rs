@@ -2,7 +2,7 @@
 
 use super::TopicPartition;
 use bytesize::ByteSize;
-use std::fmt::Write;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::time::Duration;
 
 /// A number with thousands separators: `12,345`.
@@ -94,14 +94,8 @@ pub fn without_login(name: &str, value: &str) -> String {
 
 /// Percent-encodes text for use in a URL.
 pub fn encoded(text: &str) -> String {
-    let mut written = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'_' | b'-' => written.push(char::from(byte)),
-            _ => write!(written, "%{byte:02X}").expect("writing to a String cannot fail"),
-        }
-    }
-    written
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'_').remove(b'-');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 /// The address of a group's page. The name is not a part of the path, because it may be empty or `..`.
@@ -118,4 +112,14 @@ pub fn quoted(word: &str) -> String {
 /// A name as the first positional argument of a command, after all options.
 pub fn argument(name: &str) -> String {
     format!("{}{}", if name.starts_with('-') { "-- " } else { "" }, quoted(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_letters_digits_and_three_signs_stay_in_a_url() {
+        assert_eq!(encoded("aZ9._- ~*+/%&ö"), "aZ9._-%20%7E%2A%2B%2F%25%26%C3%B6");
+    }
 }

@@ -102,12 +102,7 @@ fn request(source: &TokenSource) -> Result<(String, Option<Duration>), Failure> 
 
 /// As Java's `URLEncoder` does it (RFC 6749, section 2.3.1).
 fn url_encoded(text: &str) -> String {
-    let encode = |byte: u8| match byte {
-        b' ' => "+".to_owned(),
-        _ if byte.is_ascii_alphanumeric() || b".-*_".contains(&byte) => char::from(byte).into(),
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
+    form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
 
 /// Quotes the fields that explain an error (RFC 6749, section 5.2, and Okta's), without `secrets`. The rest of a body may repeat the request.
@@ -133,4 +128,12 @@ fn lifetime_of(token: &str) -> Option<Duration> {
     let claims: Value = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()?;
     let expires_at = Duration::try_from_secs_f64(claims["exp"].as_f64()?).ok()?;
     Some(expires_at.saturating_sub(SystemTime::UNIX_EPOCH.elapsed().ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn credentials_are_encoded_as_in_java() {
+        assert_eq!(super::url_encoded("aZ9.-*_ ~+:%ö"), "aZ9.-*_+%7E%2B%3A%25%C3%B6");
+    }
 }

@@ -1,35 +1,28 @@
 //! The addresses that an ACL applies to: one, or a range in CIDR notation.
 
+use ipnet::IpNet;
 use std::net::IpAddr;
 
 /// The addresses that begin with the same bits. A range of IPv4 has no address of IPv6, and the other way round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AddressRange {
-    address: IpAddr,
-    prefix_bits: u32,
-}
+pub struct AddressRange(IpNet);
 
 impl AddressRange {
     /// Parses `ADDRESS/BITS`. The address may have more bits set, as in `10.0.0.7/24`.
     pub fn parse(text: &str) -> Option<AddressRange> {
+        // The parser of `IpNet` refuses `10.0.0.0/008`, so a stored rule that denies it would no longer apply.
         let (address, bits) =
             text.split_once('/').filter(|(_, bits)| bits.bytes().all(|byte| byte.is_ascii_digit()))?;
-        let (whole, prefix_bits) = (AddressRange::of(address.parse().ok()?), bits.parse().ok()?);
-        (prefix_bits <= whole.prefix_bits).then_some(AddressRange { prefix_bits, ..whole })
+        IpNet::new(address.parse().ok()?, bits.parse().ok()?).ok().map(AddressRange)
     }
 
     /// The range that has only this address.
     pub(super) fn of(address: IpAddr) -> AddressRange {
-        AddressRange { address, prefix_bits: if address.is_ipv4() { 32 } else { 128 } }
+        AddressRange(address.into())
     }
 
     pub(super) fn contains(&self, address: IpAddr) -> bool {
-        let common_bits = match (self.address, address) {
-            (IpAddr::V4(one), IpAddr::V4(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros(),
-            (IpAddr::V6(one), IpAddr::V6(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros(),
-            _ => return false,
-        };
-        common_bits >= self.prefix_bits
+        self.0.contains(&address)
     }
 }
 
@@ -43,6 +36,9 @@ mod tests {
             ("10.0.0.0/24", "10.0.0.255", "10.0.1.0"),
             ("10.0.0.7/24", "10.0.0.0", "9.255.255.255"),
             ("10.0.0.7/32", "10.0.0.7", "10.0.0.6"),
+            ("10.0.0.0/008", "10.255.0.0", "::ffff:10.0.0.1"),
+            ("::ffff:10.0.0.0/104", "::ffff:10.0.0.1", "10.0.0.1"),
+            ("::1/128", "::1", "::"),
             ("0.0.0.0/0", "255.255.255.255", "::1"),
             ("2001:db8::/33", "2001:db8:7fff::1", "2001:db8:8000::"),
             ("::/0", "::1", "10.0.0.1"),
