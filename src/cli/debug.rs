@@ -9,10 +9,11 @@
 use super::cluster::nodes;
 use super::output::secrets::{Secrets, without_secrets};
 use super::settings::{ResourceType, Setting, settings_of};
-use super::{ConnectionOptions, Failure, health, printable, run_to_end, units, usage};
+use super::{ConnectionOptions, Failure, health, printable, run_to_end, usage};
 use crate::client::{Cluster, Settings};
 use crate::system;
 use crate::types::IsoTime;
+use crate::types::text;
 use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -125,7 +126,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         let written = report.write(&path, now);
         written
             .map_err(|error| io::Error::new(error.kind(), format!("could not write {}: {error}", path.display())))?;
-        eprintln!("klamm: packed {} without passwords and records", units::counted(report.files.len(), "file"));
+        eprintln!("klamm: packed {} without passwords and records", text::counted(report.files.len(), "file"));
         println!("{}", printable(path.display()));
         Ok(ExitCode::SUCCESS)
     })

@@ -4,12 +4,12 @@ use super::connection::offline::{Offline, check_coordinator, partitions_of};
 use super::input::position::now;
 use super::input::previewed::PreviewedTopics;
 use super::output::{Output, Table, report_done};
-use super::units::counted;
 use super::{
     Confirmation, ConnectionOptions, FAILED, Failure, printable, report_retries, report_wait, usage, with_cluster,
 };
 use crate::client::{Cluster, Error, Producer, Refused};
 use crate::tools::redrive::{self, Delivery, Entry, GROUP, Obstacle, Options, Outcome, Reason, Redrive, Selection};
+use crate::types::text::counted;
 use clap::Args;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -127,7 +127,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         for target in report.targets.keys() {
             cluster.current_topic(target).await?;
         }
-        let total = counted(report.targets.values().sum(), "dead letter");
+        let total = counted(report.targets.values().sum::<usize>(), "dead letter");
         if report.targets.is_empty() && report.is_incomplete {
             eprintln!("klamm: nothing can be sent now");
         } else if report.targets.is_empty() {

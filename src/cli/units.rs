@@ -65,26 +65,6 @@ pub(super) fn time(time: Duration) -> String {
     }
 }
 
-/// A count with commas between groups of three digits.
-pub(super) fn count(number: u64) -> String {
-    let mut text = number.to_string();
-    for at in (1..text.len()).rev().skip(2).step_by(3) {
-        text.insert(at, ',');
-    }
-    text
-}
-
-/// A count with its noun, such as `1 partition` or `1,200 records`.
-pub(super) fn counted(number: usize, noun: &str) -> String {
-    format!("{} {noun}{}", count(number as u64), if number == 1 { "" } else { "s" })
-}
-
-/// Like [`counted`] without commas, for messages that scripts may read.
-pub(super) fn plural(number: impl std::fmt::Display, noun: &str) -> String {
-    let number = number.to_string();
-    format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -147,7 +127,6 @@ mod tests {
         }
         assert_eq!(readable_setting("local.retention.ms", "-2"), None);
         assert_eq!([size(0), size(1536), size(67 << 30), size((1 << 20) - 1)], ["0 B", "1.5 KiB", "67 GiB", "1 MiB"]);
-        assert_eq!([count(999), count(1000), count(1_234_567)], ["999", "1,000", "1,234,567"]);
         assert_eq!([0, 250, 7_500_000].map(|ms| time(Duration::from_millis(ms))), ["0s", "250ms", "2h 5min"]);
     }
 }

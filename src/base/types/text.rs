@@ -15,9 +15,14 @@ pub fn count(number: impl TryInto<i64>) -> String {
     format!("{sign}{}", groups.join(","))
 }
 
-/// A number with its noun: `1 partition`, `2 partitions`.
+/// A number with its noun: `1 partition`, `1,200 partitions`.
 pub fn counted(number: impl TryInto<i64>, noun: &str) -> String {
-    let number = count(number);
+    plural(count(number), noun)
+}
+
+/// Like [`counted`] without separators, for messages that scripts may read.
+pub fn plural(number: impl ToString, noun: &str) -> String {
+    let number = number.to_string();
     format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
 }
 
@@ -117,6 +122,13 @@ pub fn argument(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn counts_have_separators_unless_scripts_read_them() {
+        assert_eq!([count(999), count(1000), count(1_234_567)], ["999", "1,000", "1,234,567"]);
+        assert_eq!([0, 1, 1200].map(|number| counted(number, "record")), ["0 records", "1 record", "1,200 records"]);
+        assert_eq!([1, 1200].map(|number| plural(number, "record")), ["1 record", "1200 records"]);
+    }
 
     #[test]
     fn only_letters_digits_and_three_signs_stay_in_a_url() {

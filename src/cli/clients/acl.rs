@@ -4,7 +4,7 @@ use crate::client::security::{CLUSTER_NAME, acl_host, acl_principal, applicable_
 use crate::client::{Cluster, Destination, check, text};
 use crate::metadata::{Acl, Operation, PatternType, Permission, ResourceType};
 use crate::output::{Table, cells, report_done};
-use crate::units::counted;
+use crate::types::text::counted;
 use crate::{ClusterCommand, Confirmation, Failure, usage, with_cluster};
 use clap::{Args, Subcommand};
 use kafka_protocol::messages::create_acls_request::AclCreation;

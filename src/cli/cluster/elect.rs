@@ -4,11 +4,12 @@
 
 use crate::client::{Cluster, Destination, Error, LeaderlessPartition, check, topic_name};
 use crate::output::{Output, Table, cells};
+use crate::types::text;
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, is_internal};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::ACCEPTED_LOGS_TAG;
 use crate::wire::replica_logs::ReplicaLog;
-use crate::{Confirmation, FAILED, Failure, printable, units, usage};
+use crate::{Confirmation, FAILED, Failure, printable, usage};
 use clap::Args;
 use kafka_protocol::messages::ElectLeadersRequest;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
@@ -63,7 +64,7 @@ pub async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -
             output.print(&table(&listed, output))?;
         }
         if !summed_up.is_empty() {
-            let count = units::plural(summed_up.len(), "partition");
+            let count = text::plural(summed_up.len(), "partition");
             eprintln!("not listed: {count} of internal topics, with no records on the running replicas");
         }
     }
@@ -215,7 +216,7 @@ fn losses(electable: &[&Offline]) -> String {
     missing.sort_unstable();
     missing.dedup();
     let known: i64 = electable.iter().filter_map(|one| one.known_loss()).fold(0, i64::saturating_add);
-    let mut text = format!("An unclean election is needed for {}.", units::counted(electable.len(), "partition"));
+    let mut text = format!("An unclean election is needed for {}.", text::counted(electable.len(), "partition"));
     if known > 0 {
         text += &format!(" Other running replicas have {known} offsets beyond the log end, which will be lost.");
     }
@@ -257,9 +258,9 @@ async fn elect(cluster: &mut Cluster, partitions: &[&Offline]) -> Result<bool, F
             }
         }
     }
-    eprintln!("elected the leaders of {}", units::counted(elected, "partition"));
+    eprintln!("elected the leaders of {}", text::counted(elected, "partition"));
     if returned > 0 {
-        eprintln!("{} had a leader again, and needed no election", units::counted(returned, "partition"));
+        eprintln!("{} had a leader again, and needed no election", text::counted(returned, "partition"));
     }
     Ok(elected + returned == partitions.len())
 }

@@ -6,7 +6,7 @@ use super::throttle;
 use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
 use crate::output::{Output, Table, cells};
 use crate::tools::balance::{Move, PartitionState};
-use crate::units::plural;
+use crate::types::text::plural;
 use crate::wire::ErrorCode;
 use crate::{Confirmation, Failure, usage};
 use clap::Args;

@@ -8,7 +8,7 @@ use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
 use crate::output::{Output, Table, cells};
 use crate::tools::balance::{Goals, Move, Overview, plan};
 use crate::types::parse_duration;
-use crate::units::plural;
+use crate::types::text::plural;
 use crate::{Confirmation, FAILED, Failure, usage};
 use bytesize::ByteSize;
 use clap::Args;

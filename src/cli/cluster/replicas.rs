@@ -7,7 +7,7 @@ use super::{moves, throttle};
 use crate::client::Cluster;
 use crate::output::{Output, report_done};
 use crate::tools::balance::{Move, Overview, plan_replicas};
-use crate::units::plural;
+use crate::types::text::plural;
 use crate::{Confirmation, FAILED, Failure, usage};
 use bytesize::ByteSize;
 use clap::Args;

@@ -6,7 +6,7 @@ use super::health::{self, DamagedPartition};
 use crate::client::Cluster;
 use crate::storage::{UNKNOWN_END, UnknownOutcomes};
 use crate::types::Offset;
-use crate::units::plural;
+use crate::types::text::plural;
 use crate::{Confirmation, FAILED, Failure, fail, printable};
 use clap::Args;
 use klamm_services::recovery::query::Query;

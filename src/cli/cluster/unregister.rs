@@ -7,7 +7,7 @@
 use super::controllers::{find, members};
 use super::nodes::partition_states;
 use crate::client::{Cluster, Destination, check};
-use crate::units::plural;
+use crate::types::text::plural;
 use crate::wire::ErrorCode;
 use crate::{Confirmation, FAILED, Failure};
 use clap::Args;

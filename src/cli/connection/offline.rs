@@ -4,8 +4,8 @@
 
 use crate::client::admin::Admin;
 use crate::client::{Cluster, Error, Partition, check};
+use crate::types::text::counted;
 use crate::types::{GroupId, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use crate::units::counted;
 use crate::wire::ErrorCode;
 use crate::{FAILED, Failure};
 use std::collections::BTreeSet;

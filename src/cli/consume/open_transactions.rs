@@ -3,7 +3,7 @@
 //! Invariant: a check that fails is skipped, and delays the command by at most [`TIMEOUT`].
 
 use crate::client::{Cluster, Isolation, OffsetSpec, Partition};
-use crate::units::plural;
+use crate::types::text::plural;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal};
 use std::time::Duration;

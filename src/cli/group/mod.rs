@@ -6,10 +6,10 @@ mod offsets_file;
 
 use super::connection::offline::{await_group_coordinators, check_coordinator, missing_groups};
 use super::output::{Output, Table, cells, named, report_done};
-use super::units::plural;
 use super::{ClusterCommand, Confirmation, Failure, printable, with_cluster};
 use crate::client::Cluster;
 use crate::tools::redrive;
+use crate::types::text::plural;
 use clap::Subcommand;
 use describe::describe;
 use offsets::{ResetOptions, delete_offsets, export, import, seek};

@@ -9,7 +9,7 @@ use crate::input::previewed::PreviewedTopics;
 use crate::output::group_lag::check_exists;
 use crate::output::{Output, Table, cells, report_done};
 use crate::types::GroupKind;
-use crate::units::{counted, plural};
+use crate::types::text::{counted, plural};
 use crate::{Confirmation, Failure, printable, usage};
 use klamm_config::{read_standard_input, read_text};
 use std::collections::{BTreeMap, BTreeSet};

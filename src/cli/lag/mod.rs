@@ -15,6 +15,7 @@ use super::output::{Output, Table, cells, share_group};
 use super::{ConnectionOptions, FAILED, Failure, printable, units, with_cluster};
 use crate::client::admin::{Admin, Group, GroupLag, PartitionLag, ShareStatuses, Task};
 use crate::tools::diagnosis::{Remark, Weight};
+use crate::types::text;
 use crate::types::{GroupId, GroupKind, TimestampMs, parse_duration};
 use crate::wire::share_status::ShareStatus;
 use clap::Args;
@@ -103,7 +104,7 @@ impl Limit {
     fn describe_excess(self, group: &Reading) -> Option<String> {
         let (lag, max) = match self {
             Limit::Records(max) => (
-                Some(group.records()).filter(|lag| *lag > max).map(|lag| units::plural(lag, "record"))?,
+                Some(group.records()).filter(|lag| *lag > max).map(|lag| text::plural(lag, "record"))?,
                 max.to_string(),
             ),
             Limit::Time(max) => {

@@ -3,6 +3,7 @@
 //! Lag rises between two commits and drops at each, and clients commit every five seconds by default. So the trend compares samples that
 //! were taken right after a commit.
 
+use crate::types::text;
 use crate::units;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -97,7 +98,7 @@ impl Trend {
     pub fn describe(&self) -> String {
         let name = self.direction.name();
         let speed = self.records_per_second.abs();
-        let rate = if speed < 10.0 { format!("{speed:.1}") } else { units::count(speed.round() as u64) };
+        let rate = if speed < 10.0 { format!("{speed:.1}") } else { text::count(speed.round() as u64) };
         match self.direction {
             Direction::CaughtUp | Direction::Steady => name.to_owned(),
             Direction::Stalled => format!("{name}: no commits"),

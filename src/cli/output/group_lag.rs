@@ -4,7 +4,7 @@ use crate::client::admin::{Admin, Group, GroupLag, PartitionLag};
 use crate::client::{Error, check};
 use crate::tools::diagnosis::{Facts, Remark, Weight, diagnose};
 use crate::types::TimestampMs;
-use crate::units::counted;
+use crate::types::text::counted;
 use crate::wire::ErrorCode;
 use crate::{Failure, printable};
 use std::time::Duration;

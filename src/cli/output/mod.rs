@@ -9,6 +9,7 @@ pub(super) mod secrets;
 pub(super) mod share_group;
 
 use super::{Failure, printable, terminal, units};
+use crate::types::text;
 use clap::{Args, ValueEnum};
 use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Table as Lines, Width, presets};
 use serde_json::{Map, Value};
@@ -112,7 +113,7 @@ impl Table {
             "value" => units::readable_setting(cells.get(at.checked_sub(1)?)?.as_str()?, &cell(&cells[at])),
             name if name.ends_with("bytes") => cells[at].as_u64().map(units::size),
             name if name.ends_with(" seconds") => cells[at].as_u64().map(Duration::from_secs).map(units::time),
-            name if COUNTS.contains(&name) => cells[at].as_u64().map(units::count),
+            name if COUNTS.contains(&name) => cells[at].as_u64().map(text::count),
             _ => None,
         }
     }
@@ -200,7 +201,7 @@ pub(super) fn report_done(message: impl std::fmt::Display) {
 pub(super) fn named(noun: &str, names: &[impl AsRef<str>]) -> String {
     match names {
         [name] => format!("{noun} {}", name.as_ref()),
-        _ => units::counted(names.len(), noun),
+        _ => text::counted(names.len(), noun),
     }
 }
 

@@ -1,7 +1,7 @@
 //! A line on the terminal that shows how far a long command is. Without a terminal, nothing is shown.
 
 use crate::print::{clear_status, show_status};
-use crate::units::count;
+use crate::types::text::count;
 use std::cell::Cell;
 use std::io::{IsTerminal, stderr};
 use std::time::{Duration, Instant};

@@ -14,7 +14,7 @@ use crate::output::progress::Progress;
 use crate::record::Partitioner;
 use crate::settings::{ResourceType, Setting, settings_of};
 use crate::tools::placement::{KeySample, SAMPLED_OFFSETS};
-use crate::units::plural;
+use crate::types::text::plural;
 use crate::wire::ErrorCode;
 use crate::{FAILED, Failure, report_retries, report_wait, usage};
 use std::collections::HashMap;

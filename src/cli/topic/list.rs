@@ -5,7 +5,7 @@ use crate::cluster::nodes;
 use crate::input::position::starts_and_ends;
 use crate::input::subscription::pattern;
 use crate::output::{Output, Table, cells};
-use crate::units::counted;
+use crate::types::text::counted;
 use crate::{Failure, printable};
 use clap::{Args, ValueEnum};
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;

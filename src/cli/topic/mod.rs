@@ -10,10 +10,10 @@ use super::input::previewed::PreviewedTopics;
 use super::input::subscription::pattern;
 use super::output::{Output, Table, cells, named, report_done};
 use super::settings::{self, ResourceType, alter, settings_of};
-use super::units::{counted, plural};
 use super::{ClusterCommand, Confirmation, FAILED, Failure, UNREACHABLE, printable, usage, with_cluster};
 use crate::client::{Cluster, Destination, Isolation, OffsetSpec, Partition, check, topic_name};
 use crate::types::is_internal;
+use crate::types::text::{counted, plural};
 use crate::wire::ErrorCode;
 use clap::Subcommand;
 use create::{NewTopic, TIMEOUT_MS, create, deletion_request};
@@ -298,7 +298,7 @@ async fn trim(
     previewed.check_unchanged(cluster).await?;
     let admin = cluster.admin();
     admin.delete_records(&to, &admin.leaders(to.keys()).await?, TIMEOUT_MS).await.complete()?;
-    report_done(format_args!("deleted up to {} of {topic}", counted(count as usize, "record")));
+    report_done(format_args!("deleted up to {} of {topic}", counted(count, "record")));
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use crate::client::Error;
 use crate::client::admin::{Admin, Suspects};
 use crate::runtime::WrongClock;
 use crate::storage::SetAsideKind;
-use crate::types::text::{argument, duration};
+use crate::types::text::{argument, duration, plural};
 use crate::types::{Harm, Offset};
 use klamm_services::recovery::query::{Findings, Obstacle, PartitionName};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +34,7 @@ impl fmt::Display for DamagedPartition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{} is damaged on broker {}", self.partition.0, self.partition.1, self.broker)?;
         let Some(first) = self.offsets.first() else { return write!(f, ", at unknown offsets: its log is offline") };
-        write!(f, ": {} from offset {} on", super::plural(count(&self.offsets), "record"), first.start)
+        write!(f, ": {} from offset {} on", plural(count(&self.offsets), "record"), first.start)
     }
 }
 

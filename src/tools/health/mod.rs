@@ -11,7 +11,7 @@ pub use data::{DamagedPartition, SET_ASIDE};
 use crate::balance::{BrokerFault, Cause, Diagnosis, Impact, QuorumResponse, Survey};
 use crate::client::Error;
 use crate::client::admin::Admin;
-use crate::types::text::list;
+use crate::types::text::{list, plural};
 use crate::types::{Finding, Harm};
 use klamm_services::recovery::query::{Findings, Obstacle, PartitionName};
 use std::collections::BTreeMap;
@@ -184,12 +184,6 @@ fn names(partitions: Vec<&PartitionName>) -> String {
         0 => shown,
         more => format!("{shown} and {more} more"),
     }
-}
-
-/// A count without commas, because scripts may read it.
-fn plural(number: impl ToString, noun: &str) -> String {
-    let number = number.to_string();
-    format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ pub(crate) mod put_back;
 use crate::client::{Cluster, Error, Router};
 use crate::output::{Output, Table, cells};
 use crate::storage::SetAsideKind;
-use crate::units::plural;
+use crate::types::text::plural;
 use crate::{Confirmation, FAILED, Failure, usage};
 use clap::Args;
 use klamm_services::recovery::query::{Chunk, Listed, Query, Selection};
