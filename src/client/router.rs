@@ -9,6 +9,7 @@
 use super::query::Query;
 use super::transport::{RawRequest, RawResponse, Transport, versions_with_topic_names};
 use super::{Error, Partition};
+use crate::types::Backoff;
 use futures_util::future::BoxFuture;
 use kafka_protocol::protocol::{Request, VersionRange};
 use std::collections::HashMap;
@@ -204,14 +205,14 @@ pub(super) async fn retry<T, E, F: Future<Output = Result<T, E>>>(
     is_transient: impl Fn(&E) -> bool,
 ) -> Result<T, E> {
     let since = Instant::now();
-    let mut pause = FIRST_PAUSE;
+    let mut backoff = Backoff::new(FIRST_PAUSE, PAUSE_MAX);
     loop {
+        let pause = backoff.next_pause();
         match attempt().await {
             Err(error) if is_transient(&error) && since.elapsed() + pause < timeout => {}
             result => return result,
         }
         sleep(pause).await;
-        pause = (2 * pause).min(PAUSE_MAX);
     }
 }
 

@@ -5,6 +5,7 @@
 //! * the protocol's special values (−1, −2) are constants here, and are translated in `server::api`;
 //! * a [`TopicName`] always follows Kafka's naming rules.
 
+mod backoff;
 mod backup_stamp;
 mod batch;
 mod duration;
@@ -20,6 +21,7 @@ mod regex_work;
 mod similar;
 pub mod text;
 
+pub use backoff::Backoff;
 pub use backup_stamp::BackupStamp;
 pub use batch::{TargetCompression, TimestampType};
 pub use duration::parse_duration;

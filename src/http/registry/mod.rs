@@ -19,6 +19,7 @@ use crate::runtime::on_blocking_pool;
 use crate::security::{Principal, Resource};
 use crate::server::api::{SchemaRegistry, Services};
 use crate::tools::schema::Transport;
+use crate::types::Backoff;
 use crate::viewer::Viewer;
 use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
 use crate::wire::extensions::schemas::{Appended, RestRequest};
@@ -94,7 +95,7 @@ impl Registry {
             }
         }
         let deadline = Instant::now() + REQUEST_TIMEOUT;
-        let mut pause = RETRY_PAUSE_MIN;
+        let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
         loop {
             match self.attempt(&call).await? {
                 Ok(body) => return Ok(body),
@@ -102,9 +103,8 @@ impl Registry {
                     warn!(error = cause, "schema registry could not use its topic; see `klamm cluster health`");
                     return Err(Error::Storage(format!("{cause}. Try again, or run `klamm cluster health`")));
                 }
-                Err(_) => sleep(pause).await,
+                Err(_) => sleep(backoff.next_pause()).await,
             }
-            pause = RETRY_PAUSE_MAX.min(2 * pause);
         }
     }
 

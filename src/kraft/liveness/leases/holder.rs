@@ -8,7 +8,7 @@ use crate::liveness::{decode, encode};
 use crate::membership::ClusterMembership;
 use crate::metadata::Broker;
 use crate::peers::Proof;
-use crate::types::{BrokerId, Offset, TimestampMs, TopicId};
+use crate::types::{Backoff, BrokerId, Offset, TimestampMs, TopicId};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -149,7 +149,7 @@ impl Leases {
     async fn poll_voters(&self, is_done: impl Fn() -> bool) {
         let mut next = Instant::now();
         let deadline = next + LEASE_TIME;
-        let mut pause = LEASE_POLL_MIN;
+        let mut backoff = Backoff::new(LEASE_POLL_MIN, LEASE_POLL_MAX);
         loop {
             let responded = self.responded.notified();
             let now = Instant::now();
@@ -158,8 +158,7 @@ impl Leases {
             }
             if now >= next {
                 self.voters_due.notify_waiters();
-                next = now + pause;
-                pause = (2 * pause).min(LEASE_POLL_MAX);
+                next = now + backoff.next_pause();
             }
             let _ = timeout_at(next.min(deadline), responded).await;
         }
