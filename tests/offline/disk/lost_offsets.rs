@@ -269,7 +269,8 @@ fn no_committed_offset_lies_beyond_records_that_a_power_failure_took() {
         image::make(&events[..at], events.get(at), crash, random, image.path());
         match random.below(6) {
             0 | 1 => image = crash_again(&history, image.path(), random),
-            2 => open_log_late(&history, image.path(), random.below(3)),
+            // Only the first attempt to open a log can tell a failed volume from damage, so a hole would then keep it offline.
+            2 if !matches!(crash, Crash::Remount) => open_log_late(&history, image.path(), random.below(3)),
             3 => open_offsets_late(&history, image.path()),
             _ => {}
         }
