@@ -1,6 +1,6 @@
 //! `klamm acl`: access rules.
 
-use crate::client::security::{CLUSTER_NAME, acl_host, acl_principal, applicable_acl};
+use crate::client::security::{CLUSTER_NAME, acl_creation, acl_host, acl_principal, applicable_acl};
 use crate::client::{Cluster, Destination, check, text};
 use crate::metadata::{Acl, Operation, PatternType, Permission, ResourceType};
 use crate::output::{Table, cells, report_done};
@@ -143,14 +143,7 @@ fn parse_operation(typed: &str) -> Result<Operation, Failure> {
 /// The request for an ACL, in the form that applies.
 fn creation(acl: Acl) -> Result<AclCreation, Failure> {
     let acl = applicable_acl(acl).map_err(|unmatched| usage(unmatched.reason))?;
-    Ok(AclCreation::default()
-        .with_resource_type(acl.resource_type.code())
-        .with_resource_name(text(&acl.resource_name))
-        .with_resource_pattern_type(acl.pattern_type.code())
-        .with_principal(text(&acl.principal))
-        .with_host(text(&acl.host))
-        .with_operation(acl.operation.code())
-        .with_permission_type(acl.permission.code()))
+    Ok(acl_creation(&acl))
 }
 
 fn name(names: &[&'static str], code: i8) -> &'static str {

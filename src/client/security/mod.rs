@@ -6,6 +6,7 @@
 //!
 //! Source: `org.apache.kafka.common.acl.AclOperation`, `kafka.server.AuthHelper`.
 
+mod acl_creation;
 mod authorizer;
 mod distinguished_name;
 #[cfg(feature = "key-stores")]
@@ -22,6 +23,7 @@ pub mod trust;
 mod unmatched;
 
 pub use crate::metadata::Operation;
+pub use acl_creation::acl_creation;
 pub use authorizer::Authorizer;
 pub use http::http_client;
 pub use key_store::read_identity;

@@ -14,9 +14,8 @@ use crate::console::submission::Submission;
 use crate::error::HttpError;
 use crate::metadata::{Acl, Operation, PatternType, Permission, ResourceType};
 use crate::runtime::logging::info;
-use crate::security::{CLUSTER_NAME, Resource, applicable_acl, unmatched_acls};
+use crate::security::{CLUSTER_NAME, Resource, acl_creation, applicable_acl, unmatched_acls};
 use axum::response::Response;
-use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest};
 use maud::{Markup, html};
@@ -157,14 +156,7 @@ pub(super) async fn create(submission: Submission) -> Response {
 async fn try_create(submission: &Submission) -> Result<String, HttpError> {
     authorize_change(&submission.request, Operation::Alter)?;
     let acl = parse(submission)?;
-    let creation = AclCreation::default()
-        .with_resource_type(acl.resource_type.code())
-        .with_resource_name(text(&acl.resource_name))
-        .with_resource_pattern_type(acl.pattern_type.code())
-        .with_principal(text(&acl.principal))
-        .with_host(text(&acl.host))
-        .with_operation(acl.operation.code())
-        .with_permission_type(acl.permission.code());
+    let creation = acl_creation(&acl);
     for result in
         send(&submission.request, 3, CreateAclsRequest::default().with_creations(vec![creation])).await?.results
     {
