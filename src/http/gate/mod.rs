@@ -1,4 +1,4 @@
-//! Decides who a visitor of the console or of the schema registry is.
+//! Authenticates requests to the console and the schema registry.
 //!
 //! Invariants:
 //! * a visitor is the principal that they would be at a client listener which their address can reach. Only the settings under `[admin]`
@@ -48,7 +48,7 @@ pub(super) enum Door {
     Registry,
 }
 
-/// Whom a door admits besides the operators in `[admin]`.
+/// The visitors that a service admits besides the operators in `[admin]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Guests {
     Nobody,

@@ -1,4 +1,4 @@
-//! Who gets what at the HTTP doors: every route, as each kind of visitor, under each choice of listeners and `[admin]`.
+//! Tests access to the console and the registry. Each kind of visitor requests every route, for each setup of listeners and `[admin]`.
 
 mod certificates;
 mod revoked;

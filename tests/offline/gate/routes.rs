@@ -1,4 +1,4 @@
-//! A request for every HTTP route, and the check that none is missing.
+//! Lists a request for every HTTP route. The tests here fail if the source code has a route that the list lacks.
 
 use Kind::{Change, Filtered, ForTests, Grant, Guarded, Public, Record};
 use regex::Regex;
