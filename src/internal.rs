@@ -62,7 +62,5 @@ pub mod types {
 }
 
 pub mod wire {
-    pub use klamm_protocol::wire::{
-        ApiKey, TopicRef, api, decode, extensions, fetch, guard, messages, produce, share_status,
-    };
+    pub use klamm_protocol::wire::{ApiKey, TopicRef, api, decode, extensions, fetch, guard, produce, share_status};
 }

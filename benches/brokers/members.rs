@@ -7,9 +7,8 @@ use crate::groups::in_step;
 use crate::link::{self, Link};
 use crate::peer::{Peer, Served};
 use crate::streams_member::{self, STREAMS_HEARTBEAT, StreamsMember};
-use kafka_protocol::messages::{ConsumerGroupHeartbeatResponse, GroupId, TopicName};
+use kafka_protocol::messages::{ConsumerGroupHeartbeatResponse, GroupId, StreamsGroupHeartbeatResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
-use klamm::internal::wire::messages::StreamsGroupHeartbeatResponse;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 

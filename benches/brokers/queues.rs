@@ -15,11 +15,10 @@ use crate::report::Figure;
 use crate::rows::{Bench, Row, cost, figure, latency, row};
 use crate::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request, start_request};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest, TopicName};
+use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest, ShareFetchResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use klamm::internal::record::BatchBuilder;
 use klamm::internal::types::{Offset, TimestampMs};
-use klamm::internal::wire::messages::ShareFetchResponse;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use uuid::Uuid;
 

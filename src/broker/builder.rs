@@ -31,7 +31,7 @@ write = true
 
 /// Turns the schema registry on if this build has it, and then returns the address.
 pub(super) fn add_registry(config: &mut BrokerConfig, address: SocketAddr) -> Option<SocketAddr> {
-    let address = Some(address).filter(|_| cfg!(feature = "console"))?;
+    let address = cfg!(feature = "console").then_some(address)?;
     config.admin.registry_listen = Some(config::HostPort { host: address.ip().to_string(), port: address.port() });
     Some(address)
 }

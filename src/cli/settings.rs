@@ -181,7 +181,8 @@ pub(super) struct Setting {
 impl Setting {
     /// `NAME=VALUE`, if it is set for the topic itself.
     pub(super) fn topic_override(&self) -> Option<String> {
-        Some(format!("{}={}", self.name, self.value.as_ref()?)).filter(|_| self.source == SOURCE_TOPIC)
+        let value = self.value.as_ref().filter(|_| self.source == SOURCE_TOPIC)?;
+        Some(format!("{}={value}", self.name))
     }
 }
 

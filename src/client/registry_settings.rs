@@ -14,7 +14,7 @@ pub(super) const NAMES: &[&str] = &[
 
 /// Sets a setting. Returns whether `name` is one of the registry's.
 pub(super) fn set(config: &mut RegistryConfig, name: &str, value: &str) -> bool {
-    let secret = Some(Password(value.to_owned())).filter(|_| !value.is_empty());
+    let secret = (!value.is_empty()).then_some(Password(value.to_owned()));
     match name.strip_prefix("schema.registry.").unwrap_or(name) {
         "basic.auth.user.info" => config.user_info = secret,
         "bearer.auth.token" => config.token = secret,

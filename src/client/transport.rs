@@ -93,10 +93,8 @@ impl RawResponse {
     /// Decodes the response to a request of type `R`.
     pub(super) fn decode<R: Request>(mut self) -> Result<R::Response, Error> {
         self.skip_header(R::Response::header_version(self.version))?;
-        // A response that the crate knows only in an earlier version than its request has the same fields in both.
-        let version = self.version.min(R::Response::VERSIONS.max);
-        check_response(R::KEY, version, &self.frame).map_err(|error| self.unreadable(&error))?;
-        R::Response::decode(&mut self.frame, version).map_err(|error| self.unreadable(&error))
+        check_response(R::KEY, self.version, &self.frame).map_err(|error| self.unreadable(&error))?;
+        R::Response::decode(&mut self.frame, self.version).map_err(|error| self.unreadable(&error))
     }
 
     fn skip_header(&mut self, header_version: i16) -> Result<(), Error> {

@@ -8,7 +8,7 @@
 //! | [`quota`] | client quotas |
 //! | [`client_metrics`] | the metrics that clients push |
 //!
-//! Network input must not cause a panic, or an allocation beyond documented limits. The `kafka-protocol` crate trusts the array lengths in
+//! Network input must not cause a panic, or an allocation beyond documented limits. The `kafka-protocol` crate does not limit the memory of
 //! a message, so `protocol/wire/guard` checks requests and responses first (decision 0004). When a broker forwards a client's request to a
 //! controller, the guard does not check the response.
 //!

@@ -141,7 +141,7 @@ impl Refusal<'_> {
 
     fn log(&self, count: u64) {
         let (option, name) = self.named();
-        let topic = Some(name).filter(|_| option == "topic");
+        let topic = (option == "topic").then_some(name);
         let resource = topic.is_none().then(|| self.resource_name());
         let (client_id, principal) = (short(self.client_id), self.principal.to_string());
         let (host, reason, remedy) = (self.host, self.reason(), self.remedy());

@@ -22,12 +22,12 @@ use kafka_protocol::messages::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ApiKey, ApiVersionsRequest, ApiVersionsResponse, GroupId,
     ProducerId, RequestHeader, ResponseHeader, TransactionalId,
 };
-use kafka_protocol::protocol::{Decodable, Encodable, Message, Request};
-use klamm::internal::record::BatchView;
-use klamm::internal::wire::messages::{
+use kafka_protocol::messages::{
     TxnOffsetCommitRequest,
     txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},
 };
+use kafka_protocol::protocol::{Decodable, Encodable, Message, Request};
+use klamm::internal::record::BatchView;
 use uuid::Uuid;
 
 /// The metadata of a cluster whose broker 1 was registered with epoch 15 (see `tests/offline/recorded_cluster.rs`).

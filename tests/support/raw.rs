@@ -158,7 +158,7 @@ impl Client {
         self.next_correlation_id += 1;
         let mut body = BytesMut::new();
         header.encode(&mut body, R::header_version(version)).expect("the header can be encoded");
-        request.encode(&mut body, as_known::<R>(version)).expect("the request can be encoded at this version");
+        request.encode(&mut body, version).expect("the request can be encoded at this version");
         with_length(&body)
     }
 
@@ -237,15 +237,10 @@ pub fn with_length(body: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// The version at which the crate encodes a message. Versions newer than the crate use its latest one, which has the same fields.
-pub fn as_known<T: Message>(version: i16) -> i16 {
-    version.min(T::VERSIONS.max)
-}
-
 /// Decodes the correlation ID and the response, which must use the complete frame.
 pub fn decode_response<T: Decodable + HeaderVersion + Message>(mut frame: Bytes, version: i16) -> (i32, T) {
     let header = ResponseHeader::decode(&mut frame, T::header_version(version)).expect("the header can be decoded");
-    let response = T::decode(&mut frame, as_known::<T>(version)).expect("the response can be decoded");
+    let response = T::decode(&mut frame, version).expect("the response can be decoded");
     assert_eq!(frame.remaining(), 0, "the response has bytes after its end");
     (header.correlation_id, response)
 }

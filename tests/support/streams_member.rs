@@ -1,11 +1,10 @@
 //! Topologies, and a member of a streams group (KIP-1071) without I/O: builds heartbeat requests and handles the responses.
 
-use kafka_protocol::messages::{GroupId, TopicName};
-use kafka_protocol::protocol::StrBytes;
-use klamm::internal::wire::messages::streams_group_heartbeat_request::{Subtopology, TaskIds, TopicInfo, Topology};
-use klamm::internal::wire::messages::{
-    StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, streams_group_heartbeat_response,
+use kafka_protocol::messages::streams_group_heartbeat_request::{Subtopology, TaskIds, TopicInfo, Topology};
+use kafka_protocol::messages::{
+    GroupId, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, TopicName, streams_group_heartbeat_response,
 };
+use kafka_protocol::protocol::StrBytes;
 use std::time::Duration;
 
 /// The version of the heartbeat requests.

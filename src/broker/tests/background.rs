@@ -132,7 +132,7 @@ struct NoDescriptors(AtomicU32);
 impl DiskWatcher for NoDescriptors {
     fn before(&self, change: &Change<'_>) -> std::io::Result<()> {
         let is_refused = matches!(change, Change::SyncFolder(path) if path.ends_with("one-0"))
-            && self.0.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok();
+            && self.0.try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok();
         if is_refused { Err(rustix::io::Errno::MFILE.into()) } else { Ok(()) }
     }
 }

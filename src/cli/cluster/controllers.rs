@@ -5,9 +5,9 @@
 use crate::Failure;
 use crate::client::{Cluster, Destination, Error, check, quorum_request};
 use crate::wire::ErrorCode;
-use crate::wire::messages::add_raft_voter_request::Listener;
-use crate::wire::messages::{AddRaftVoterRequest, DescribeQuorumResponse, RemoveRaftVoterRequest};
+use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::describe_quorum_response::{self, ReplicaState};
+use kafka_protocol::messages::{AddRaftVoterRequest, DescribeQuorumResponse, RemoveRaftVoterRequest};
 use std::process::ExitCode;
 use std::sync::Once;
 

@@ -3,15 +3,16 @@
 use super::{Admin, Partial, ask_each, by_topic, is_transient, topic_partition};
 use crate::types::{GroupId, Offset, TopicPartition};
 use crate::wire::extensions::SHARE_STATUS_TAG;
-use crate::wire::messages::DescribeShareGroupOffsetsRequest;
-use crate::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use crate::wire::share_status::ShareStatus;
 use crate::{Destination, Error, Partition, check, text, topic_name};
 use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
 use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
-use kafka_protocol::messages::{self, AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest};
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use kafka_protocol::messages::{
+    self, AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest,
+};
 use std::collections::{BTreeMap, HashMap};
 
 /// What the leaders report for the partitions of a group. While no member fetches one, its status has only totals, and the start offset −1.

@@ -4,9 +4,9 @@ use super::groups::{Group, Member, Task, address};
 use super::{Admin, partition_key, topic_partition};
 use crate::types::{GroupId, GroupKind, TopicPartition};
 use crate::wire::extensions::STREAMS_OBSTACLE_TAG;
-use crate::wire::messages::streams_group_describe_response::{DescribedGroup, TaskIds};
-use crate::wire::messages::{self, StreamsGroupDescribeRequest};
 use crate::{Destination, Error, check};
+use kafka_protocol::messages::streams_group_describe_response::{DescribedGroup, TaskIds};
+use kafka_protocol::messages::{self, StreamsGroupDescribeRequest};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The reason shown for Apache Kafka, which does not report why a group is not ready.

@@ -12,7 +12,7 @@ use crate::client::{Destination, Router, text};
 use crate::runtime::retries::Retries;
 use crate::runtime::shard::Unavailable;
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, SHARE_STATE_TOPIC};
-use crate::wire::messages::{
+use kafka_protocol::messages::{
     delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,
     read_share_group_state_request as read, read_share_group_state_summary_request as summary,
     write_share_group_state_request as write,

@@ -13,11 +13,11 @@ use crate::record::{EndMarker, TransactionEnd};
 use crate::runtime::retries::Retries;
 use crate::types::{BrokerId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
-use crate::wire::messages::WriteTxnMarkersRequest;
-use crate::wire::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use futures_util::future::BoxFuture;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages;
+use kafka_protocol::messages::WriteTxnMarkersRequest;
+use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The `transaction.version` that makes a leader refuse a marker in the epoch of an open transaction (KIP-1228).

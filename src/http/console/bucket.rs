@@ -8,7 +8,7 @@ use super::request::PageRequest;
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::tier::query::gather;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -74,7 +74,7 @@ impl Page for Bucket {
         Head::new(Section::Bucket, "Bucket")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         const PROBLEMS: [Column; 2] = [Column::text("Broker"), Column::text("Problem")];
         const TOPICS: [Column; 8] = [
             Column::text("Topic"),
@@ -117,7 +117,7 @@ impl Page for Bucket {
 }
 
 impl TopicRow {
-    fn render(&self) -> Markup {
+    fn render(&self) -> Html {
         html! { tr {
             th.name scope="row" { a href={ "topics/" (self.topic) } { (self.topic) } }
             td { (if self.tiered { "yes" } else { "no" }) }

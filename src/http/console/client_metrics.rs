@@ -11,7 +11,7 @@ use crate::client::admin::Member;
 use crate::client_metrics::{ClientReport, FIGURES, Unit};
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::collections::HashSet;
 use std::time::Duration;
@@ -91,7 +91,7 @@ pub(super) fn explain_lag(members: &[ClientReport]) -> Option<String> {
 }
 
 /// A table of clients with their main figures.
-pub(super) fn render_list(clients: &[ClientReport]) -> Markup {
+pub(super) fn render_list(clients: &[ClientReport]) -> Html {
     const COLUMNS: [Column; 6] = [
         Column::text("Client ID"),
         Column::text("Address"),
@@ -119,7 +119,7 @@ impl Page for ClientPage {
         Head::new(Section::Clients, title(&self.client))
     }
 
-    fn render(&self, _: &PageRequest) -> Markup {
+    fn render(&self, _: &PageRequest) -> Html {
         let client = &self.client;
         let figures = FIGURES.iter().filter_map(|figure| Some((figure, client.figures.get(figure.name)?)));
         live(

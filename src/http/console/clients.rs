@@ -11,7 +11,7 @@ use crate::client_metrics::ClientReport;
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use klamm_services::applications::query::Origin;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -51,7 +51,7 @@ impl Page for Clients {
         Head::new(Section::Clients, "Clients")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         const COLUMNS: [Column; 6] = [
             Column::text("Address"),
             Column::text("Client ID"),

@@ -16,7 +16,7 @@ use crate::wire::api::NodeRole;
 use axum::http::StatusCode;
 use axum::response::Response;
 use futures_util::future::join;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -149,7 +149,7 @@ impl Cluster {
         Cluster { has_active_controller: overview.quorum.is_some(), nodes, moves: moves.collect(), plan_error }
     }
 
-    fn render_nodes(&self) -> Markup {
+    fn render_nodes(&self) -> Html {
         const COLUMNS: [Column; 11] = [
             Column::text("Node"),
             Column::text("State"),
@@ -190,7 +190,7 @@ impl Cluster {
         )
     }
 
-    fn render_moves(&self) -> Markup {
+    fn render_moves(&self) -> Html {
         const COLUMNS: [Column; 5] = [
             Column::text("Topic"),
             Column::number("Partition"),
@@ -228,7 +228,7 @@ impl Page for Cluster {
         Head::new(Section::Brokers, "Brokers")
     }
 
-    fn render(&self, _: &PageRequest) -> Markup {
+    fn render(&self, _: &PageRequest) -> Html {
         live(
             "nodes",
             html! {

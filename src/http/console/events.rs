@@ -10,7 +10,7 @@ use crate::metadata::records::{ConfigRecord, resource_type};
 use crate::metadata::{Change, ChangedSettings, Event, PartitionCounts};
 use crate::security::{Operation, Resource};
 use crate::types::TimestampMs;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 #[derive(Serialize)]
@@ -86,7 +86,7 @@ impl Row {
         Some(row)
     }
 
-    fn render_details(&self) -> Markup {
+    fn render_details(&self) -> Html {
         html! {
             @if let Some(cause) = &self.cause { div { (cause) } }
             @for Setting { resource_type, resource, name: setting } in &self.settings { div {
@@ -102,7 +102,7 @@ impl Row {
         }
     }
 
-    fn render_partitions(&self) -> Markup {
+    fn render_partitions(&self) -> Html {
         let PartitionCounts { new_leader, unclean_leader, no_leader, smaller_isr, larger_isr } = self.partitions;
         let counts = [
             (new_leader, Tone::Neutral, "with a new leader"),
@@ -138,7 +138,7 @@ impl Page for Events {
         Head::new(Section::Events, "Events")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         const COLUMNS: [Column; 4] =
             [Column::text("Time"), Column::text("Event"), Column::text("Details"), Column::text("Partitions")];
         let (rows, links) = paged(&request.address, &self.events);

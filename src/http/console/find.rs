@@ -9,7 +9,7 @@ use super::request::PageRequest;
 use crate::config::broker_entries;
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 /// Results of each kind.
@@ -65,7 +65,7 @@ impl Page for Results {
         Head::new(Section::None, format!("Search for “{}”", request.param("q").trim()))
     }
 
-    fn render(&self, _: &PageRequest) -> Markup {
+    fn render(&self, _: &PageRequest) -> Html {
         html! {
             div #found {
                 @if self.results.is_empty() { p.empty { "No topic, group, user or setting has such a name." } } @else {

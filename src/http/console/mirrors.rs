@@ -9,7 +9,7 @@ use crate::error::HttpError;
 use crate::mirror::report::TopicState;
 use crate::mirror::status::gather;
 use crate::security::{Operation, Resource};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -85,7 +85,7 @@ impl Page for Mirrors {
         Head::new(Section::Mirrors, "Mirrors")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         const PROBLEMS: [Column; 3] = [Column::text("Mirror"), Column::text("Brokers"), Column::text("Problem")];
         const GROUPS: [Column; 4] =
             [Column::text("Group"), Column::text("Mirror"), Column::text("State"), Column::text("Cause")];
@@ -131,7 +131,7 @@ impl Page for Mirrors {
 }
 
 impl TopicRow {
-    fn render(&self) -> Markup {
+    fn render(&self) -> Html {
         let behind = self.lag_seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
         html! { tr {
             th.name scope="row" {

@@ -15,7 +15,7 @@ use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -39,7 +39,7 @@ pub(super) trait Page: Serialize + 'static {
     fn head(&self, request: &PageRequest) -> Head;
 
     /// The content below the head.
-    fn render(&self, request: &PageRequest) -> Markup;
+    fn render(&self, request: &PageRequest) -> Html;
 }
 
 /// The JSON of a page, with the reasons why it may be incomplete.
@@ -93,7 +93,7 @@ pub(super) fn status(request: &PageRequest) -> StatusCode {
 }
 
 /// A complete HTML page.
-pub(super) fn whole(request: &PageRequest, head: &Head, content: &Markup) -> Markup {
+pub(super) fn whole(request: &PageRequest, head: &Head, content: &Html) -> Html {
     let frame =
         Frame { address: &request.address, root: &request.root, access: Some((&request.running, &request.viewer)) };
     let rejection = request.rejection.as_ref().filter(|rejection| !rejection.is_shown.load(Ordering::Relaxed));

@@ -10,7 +10,7 @@ use crate::error::HttpError;
 use crate::tools::schema::path_segment;
 use crate::wire::extensions::schemas::RestRequest;
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use similar::ChangeTag;
@@ -75,7 +75,7 @@ impl Page for Schemas {
         )
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         match self {
             Schemas::List { subjects } => list(request, subjects),
             Schemas::Subject { versions, compatibility, shown, previous } => html! {
@@ -112,7 +112,7 @@ impl Version {
     }
 }
 
-fn list(request: &PageRequest, subjects: &[Version]) -> Markup {
+fn list(request: &PageRequest, subjects: &[Version]) -> Html {
     const COLUMNS: [Column; 4] =
         [Column::text("Subject"), Column::text("Format"), Column::number("Version"), Column::number("Schema")];
     let (rows, links) = paged(&request.address, subjects);
@@ -130,7 +130,7 @@ fn list(request: &PageRequest, subjects: &[Version]) -> Markup {
     }
 }
 
-fn differences(old: &str, new: &str) -> Markup {
+fn differences(old: &str, new: &str) -> Html {
     let [old, new] = [old, new].map(|text| Vec::from_iter(text.split_inclusive('\n')));
     // `TextDiff` would compile all algorithms, each for several types.
     let (mut steps, deadline) = (Replace::new(Capture::new()), Instant::now() + DIFF_TIME_MAX);

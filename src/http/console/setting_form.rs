@@ -10,7 +10,7 @@ use crate::config::{self, Check, Kind};
 use crate::error::HttpError;
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// `AlterConfigOp.OpType`.
 const SET: i8 = 0;
@@ -28,7 +28,7 @@ pub(super) fn render(
     action: &str,
     setting: &Setting,
     definition: Option<&config::Setting>,
-) -> Markup {
+) -> Html {
     let form = Form::new(request, setting.name);
     let field =
         form.field("value", setting.name).value(setting.value.as_deref().unwrap_or_default()).class("unlabelled code");

@@ -8,7 +8,7 @@ use super::request::PageRequest;
 use crate::config::{ConfigEntry, ConfigSource, broker_entries};
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -78,7 +78,7 @@ impl Setting {
         }
     }
 
-    pub(super) fn render_value(&self) -> Markup {
+    pub(super) fn render_value(&self) -> Html {
         html! {
             @match self.value.as_deref() {
                 _ if self.is_secret => span.note { "hidden" },
@@ -90,7 +90,7 @@ impl Setting {
     }
 
     /// A row of a table with [`COLUMNS`].
-    pub(super) fn row(&self, value: Markup) -> Markup {
+    pub(super) fn row(&self, value: Html) -> Html {
         html! {
             tr.setting id=(self.name) {
                 th scope="row" { code { (self.name) } small { (self.documentation) } }
@@ -131,7 +131,7 @@ impl Page for BrokerSettings {
         Head::new(Section::Settings, "Settings of this broker")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         let all = html! {
             label.check { input type="checkbox" name="all" value="1" checked[request.address.query.has("all")]; "Include defaults" }
         };

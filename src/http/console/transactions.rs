@@ -17,7 +17,7 @@ use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::types::{TRANSACTIONS_TOPIC, TimestampMs};
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -86,7 +86,7 @@ impl Page for Transactions {
         Head::new(Section::Transactions, "Transactions")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         const COLUMNS: [Column; 7] = [
             Column::text("Transactional ID"),
             Column::text("State"),
@@ -127,7 +127,7 @@ impl Page for Transactions {
 }
 
 impl Row {
-    fn abort_form(&self, request: &PageRequest) -> Markup {
+    fn abort_form(&self, request: &PageRequest) -> Html {
         let form = Form::new(request, &self.id);
         html! {
             @if self.is_ongoing && request.allows(Operation::Write, Resource::TransactionalId(&self.id)) {

@@ -97,7 +97,7 @@ impl Node {
             // An election is in progress. Slow disks and links need more time for it.
             sleep(settings.retry_pause() * (1 << failed_elections.min(5))).await;
         }
-        for attempt in 0.. {
+        for attempt in 0..u64::MAX {
             while let Some(time) = self.followed_at(vote).filter(|_| self.follows(vote)) {
                 // A slow disk extends the timeout, but only as long as it is reported.
                 let extension = Instant::now() + settings.retry_pause();

@@ -192,7 +192,7 @@ impl Recovery {
             for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
                 let mut record = partition.to_record(topic.id, index);
                 skip_epochs(&mut record, skipped);
-                record.leader = Some(own).filter(|_| is_alone && record.replicas == [own]);
+                record.leader = (is_alone && record.replicas == [own]).then_some(own);
                 record.isr = Vec::from_iter(record.leader);
                 (record.eligible_leader_replicas, record.last_known_elr) = (None, None);
                 records.push(record.into());

@@ -260,12 +260,10 @@ const EMPTY_HASH: u64 = 0xcbf2_9ce4_8422_2325;
 fn hash_of(name: &[u8]) -> u64 {
     let add =
         |hash: u64, word: [u8; 8]| (hash.rotate_left(5) ^ u64::from_le_bytes(word)).wrapping_mul(0x517c_c1b7_2722_0a95);
-    let (mut hash, mut words) = (name.len() as u64, name.chunks_exact(8));
-    for word in &mut words {
-        hash = add(hash, word.try_into().expect("it has eight bytes"));
-    }
+    let (words, rest) = name.as_chunks::<8>();
+    let mut hash = words.iter().copied().fold(name.len() as u64, add);
     let mut last = [0; 8];
-    words.remainder().iter().zip(&mut last).for_each(|(byte, place)| *place = *byte);
+    rest.iter().zip(&mut last).for_each(|(byte, place)| *place = *byte);
     hash = add(hash, last);
     hash ^ hash >> 32
 }

@@ -3,8 +3,6 @@
 //! Invariants:
 //! * ApiVersions advertises every supported version of the APIs that a node handles in its role. Widen a range only if every version in it works. The ranges of the
 //!   `kafka-protocol` crate are no guide, because they include unstable versions;
-//! * the highest supported version may be one above those that [`messages`] has, if it adds no fields. It is then encoded like the
-//!   version before it;
 //! * only Produce advertises more versions than it supports: from 0 on instead of 3, because librdkafka does not compress without
 //!   Produce 0 (KAFKA-18659).
 //!
@@ -12,8 +10,8 @@
 //! of `server::api`.
 
 use super::definitions::{self, Definition};
-use super::messages;
 use super::shape::Shape;
+use kafka_protocol::messages;
 use kafka_protocol::protocol::{Decodable, Message};
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -311,7 +309,6 @@ macro_rules! apis {
             #[cfg(test)]
             fn encoded(&self, version: i16) -> Vec<u8> {
                 let mut body = Vec::new();
-                let version = version.min(Self::VERSIONS.max);
                 kafka_protocol::protocol::Encodable::encode(self, &mut body, version).unwrap();
                 body
             }
@@ -370,13 +367,11 @@ mod tests {
 
     #[test]
     fn names_versions_and_headers_agree_with_the_crate() {
-        for api in APIS.iter().filter(|api| !matches!(api.key.code(), 88 | 89 | 93 | 94)) {
+        for api in APIS {
             let theirs = CrateKey::try_from(api.key.code()).unwrap();
             assert_eq!(format!("{theirs:?}"), api.key.name());
             let known = api.key.for_request(KnownVersions);
-            // The last version adds no fields, or a tagged one.
-            let later = i16::from(matches!(api.key, ApiKey::ListOffsets | ApiKey::BrokerHeartbeat));
-            assert!(known.min <= *api.versions.start() && *api.versions.end() <= known.max + later, "{}", api.key);
+            assert!(known.min <= *api.versions.start() && *api.versions.end() <= known.max, "{}", api.key);
             for version in api.versions.clone() {
                 let ours = (api.request_header_version(version), api.response_header_version(version));
                 let crates = (theirs.request_header_version(version), theirs.response_header_version(version));

@@ -12,9 +12,8 @@
 use super::api::{APIS, Api, ApiKey, NodeRole};
 use super::error::ErrorCode;
 use super::frame::encode_response;
-use super::messages::ApiVersionsRequest;
-use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 
 /// The last key that kafka-python 3.0 has a name for. Its `api_versions()` raises an error if the response has a later one.
 const KAFKA_PYTHON_3_0_LAST_KEY: ApiKey = ApiKey::DeleteShareGroupOffsets;

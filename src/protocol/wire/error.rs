@@ -7,9 +7,6 @@ use kafka_protocol::error::ParseResponseErrorCode;
 /// The error code for success.
 pub const NONE: i16 = 0;
 
-/// An error of Kafka 4.4 that the `kafka-protocol` crate lacks.
-pub const CONTROLLER_ID_NOT_REGISTERED: ErrorCode = ErrorCode::Unknown(136);
-
 /// The error code of a result: [`NONE`] for `Ok`.
 pub fn code_of<T>(outcome: &Result<T, ErrorCode>) -> i16 {
     outcome.as_ref().map_or_else(ErrorCode::code, |_| NONE)
@@ -18,9 +15,6 @@ pub fn code_of<T>(outcome: &Result<T, ErrorCode>) -> i16 {
 /// The name of an error in Kafka's documentation, for example `NOT_LEADER_OR_FOLLOWER`.
 pub fn name_of(code: i16) -> String {
     let Some(error) = code.err() else { return "NONE".into() };
-    if error == CONTROLLER_ID_NOT_REGISTERED {
-        return "CONTROLLER_ID_NOT_REGISTERED".into();
-    }
     let mut name = String::new();
     for letter in format!("{error:?}").chars() {
         if letter.is_ascii_uppercase() && !name.is_empty() {

@@ -20,8 +20,8 @@ pub fn decode<T: ServedRequest>(version: i16, body: &[u8]) -> Result<T, Malforme
     let body = &body[..guard::check(T::API, version, body)?];
     let mut bytes = Bytes::copy_from_slice(body);
     // The guard does not check that strings are UTF-8; the crate does.
-    let request = T::decode(&mut bytes, as_known::<T>(version))
-        .map_err(|error| Malformed::new(error.to_string(), body.len() - bytes.len()))?;
+    let request =
+        T::decode(&mut bytes, version).map_err(|error| Malformed::new(error.to_string(), body.len() - bytes.len()))?;
     if !bytes.is_empty() {
         return Err(Malformed::new("the guard and the decoder disagree", body.len() - bytes.len()));
     }
@@ -35,12 +35,6 @@ pub fn decode<T: ServedRequest>(version: i16, body: &[u8]) -> Result<T, Malforme
 pub struct EncodeError {
     version: i16,
     reason: String,
-}
-
-/// The version that the crate uses to encode and decode the message. A later version in the table of APIs has the same fields as the
-/// crate's highest.
-fn as_known<T: Message>(version: i16) -> i16 {
-    version.min(T::VERSIONS.max)
 }
 
 /// Appends a response to `out` as a whole frame: length, header (with tagged fields in a flexible version) and body.
@@ -59,7 +53,7 @@ pub fn encode_response<T: Encodable + HeaderVersion + Message>(
     if T::header_version(version) >= 1 {
         out.push(0); // no tagged fields
     }
-    let encoded = response.encode(out, as_known::<T>(version)).map_err(|error| error.to_string());
+    let encoded = response.encode(out, version).map_err(|error| error.to_string());
     let length = encoded.and_then(|()| {
         let length = out.len() - start - LENGTH_BYTES;
         i32::try_from(length).map_err(|_| format!("{length} bytes do not fit in a frame"))

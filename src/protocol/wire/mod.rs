@@ -5,7 +5,6 @@
 //!   `docs/reference/compatibility.md` use it;
 //! * [`guard`] checks every request body before the decoder of the `kafka-protocol` crate sees it, and [`decode`] is the only way to
 //!   decode one. The frequent requests [`produce`], [`fetch`] and [`offset_commit`] have their own codecs;
-//! * [`messages`] contains all messages. Where the crate lacks a version, a generated type replaces the crate's;
 //! * [`extensions`] lists the tagged fields that Klamm adds;
 //! * `codec` alone defines how fields are encoded, also for the records of the metadata log and of the coordinators;
 //! * bytes from the network never cause a panic, or an allocation of more than a documented multiple of their size.
@@ -25,7 +24,6 @@ mod frame;
 pub mod guard;
 pub mod header;
 mod malformed;
-pub mod messages;
 pub mod offset_commit;
 mod partition_fields;
 pub mod produce;

@@ -98,7 +98,7 @@ fn redpandas_deletions_count_and_the_losers_of_its_collisions_do_not() {
     ];
     let mut registry = Registry::default();
     for (offset, (key, value)) in (0..).zip(records) {
-        let value = Some(value.to_string()).filter(|_| !value.is_null());
+        let value = (!value.is_null()).then_some(value.to_string());
         let applied = registry.state.apply(offset, key.to_string().as_bytes(), value.as_deref().map(str::as_bytes));
         assert_eq!(matches!(applied, Err(InvalidRecord::Misplaced(3))), (4..7).contains(&offset), "{offset}");
     }

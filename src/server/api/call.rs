@@ -138,7 +138,7 @@ pub struct Call<'a> {
 impl Client {
     /// The name of an authenticated user, for the log.
     pub fn user(&self) -> Option<&str> {
-        Some(self.principal.name()).filter(|_| !self.principal.is_anonymous())
+        (!self.principal.is_anonymous()).then_some(self.principal.name())
     }
 
     /// The name and version of the client's software, if it has stated them.

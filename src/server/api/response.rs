@@ -5,8 +5,9 @@
 use super::{Call, RequestError};
 use crate::runtime::Outgoing;
 use crate::wire::api::each_api;
-use crate::wire::{self, ApiKey, ErrorCode, NONE, Response, messages, offset_commit};
+use crate::wire::{self, ApiKey, ErrorCode, NONE, Response, offset_commit};
 use bytes::Bytes;
+use kafka_protocol::messages;
 use kafka_protocol::messages::ResponseHeader;
 use kafka_protocol::protocol::{Decodable, Message, Request};
 use std::time::Duration;
@@ -102,7 +103,7 @@ impl AnyResponse<'_> {
 }
 
 fn decode_body<T: Decodable + Message>(mut body: Bytes, version: i16) -> Option<T> {
-    T::decode(&mut body, version.min(T::VERSIONS.max)).ok()
+    T::decode(&mut body, version).ok()
 }
 
 /// Converts a time from the wire format. Negative values become zero.

@@ -47,7 +47,7 @@ impl Replication {
         let mut newer = NewerLeaders::default();
         let mut asked_at = Instant::now();
         let mut is_applied = true;
-        for round in 0.. {
+        for round in 0..usize::MAX {
             sleep(ROUND_PAUSE).await;
             if self.member.time_since_heartbeat().is_none() {
                 continue;

@@ -251,7 +251,7 @@ impl Ownership {
         let image = self.cx.local.membership.image();
         let is_registered = image.brokers.get(&broker).is_some_and(|known| known.incarnation == incarnation.0);
         let access = match self.cx.access() {
-            Access::Write { bucket_id, generation } => Some((bucket_id, generation)).filter(|_| is_registered),
+            Access::Write { bucket_id, generation } => is_registered.then_some((bucket_id, generation)),
             Access::Unknown | Access::Read => None,
         };
         Reply::Vouch { access, has_lease: self.has_lease(), is_restored: self.cx.holds_retention() }

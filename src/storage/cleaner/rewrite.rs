@@ -82,7 +82,7 @@ impl CleaningRules {
             in_transaction.insert(info.producer_id);
         }
         // Tombstones beyond the end of this round are not cleaned yet.
-        let delete_horizon = Some(self.delete_horizon).filter(|_| info.next_offset() <= self.keys.end());
+        let delete_horizon = (info.next_offset() <= self.keys.end()).then_some(self.delete_horizon);
         compact(batch, delete_horizon, actions)
     }
 

@@ -212,15 +212,16 @@ impl<'a> Appender<'a> {
         let segment_bytes = self.state.roll_bytes();
         let file = self.writable_file().map_err(|error| self.append_error(bytes, error))?;
         let writer = self.state.writer.as_mut().expect("it was created with the file");
+        let (headers, _) = headers.as_chunks::<HEADER_BYTES>();
         let mut reserved = writer.reserve(&file, bytes, segment_bytes, now);
-        if reserved.as_ref().is_err_and(is_disk_full) && headers.chunks_exact(HEADER_BYTES).all(is_marker) {
+        if reserved.as_ref().is_err_and(is_disk_full) && headers.iter().all(|header| is_marker(header)) {
             reserved = writer.take_from_reserve(&file, bytes);
         }
         if let Err(source) = reserved {
             return Err(self.append_error(bytes, self.io_error("allocate", source)));
         }
-        let pieces = headers.chunks_exact(HEADER_BYTES).zip(accepted);
-        let pieces = pieces.flat_map(|(header, batch)| [header, &batch.bytes[HEADER_BYTES..]]);
+        let pieces = headers.iter().zip(accepted);
+        let pieces = pieces.flat_map(|(header, batch)| [&header[..], &batch.bytes[HEADER_BYTES..]]);
         match writer.store(&file, pieces, bytes, Moment { time: now, syncs: self.log.syncs() }) {
             Ok(()) => Ok(()),
             // Only on file systems without preallocation. None of these bytes was published, and `trim` cuts them off.

@@ -35,8 +35,8 @@ impl AbortedTransaction {
     fn encode(&self) -> [u8; ENTRY_BYTES] {
         let mut entry = [0; ENTRY_BYTES];
         let numbers = [self.producer_id.0, self.first.0, self.last.0, self.last_stable.0];
-        for (field, number) in entry[2..].chunks_exact_mut(8).zip(numbers) {
-            field.copy_from_slice(&number.to_be_bytes());
+        for (field, number) in entry[2..].as_chunks_mut().0.iter_mut().zip(numbers) {
+            *field = number.to_be_bytes();
         }
         entry
     }

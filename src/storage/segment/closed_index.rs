@@ -72,7 +72,8 @@ impl IndexFile {
             let end = high.min(start + SEARCH_BLOCK);
             let block = &mut block[..((end - start) * OFFSET_ENTRY_BYTES) as usize];
             reader.read_exact_at(&self.file, block, start * OFFSET_ENTRY_BYTES)?;
-            let entries = block.chunks_exact(OFFSET_ENTRY_BYTES as usize).map(offset_entry);
+            let entries =
+                block.as_chunks::<{ OFFSET_ENTRY_BYTES as usize }>().0.iter().map(|entry| offset_entry(entry));
             match entries.take_while(|entry| search.key(entry) <= wanted).enumerate().last() {
                 None if start > low => high = start,
                 Some((place, _)) if start + place as u64 + 1 == end && end < high => low = end - 1,

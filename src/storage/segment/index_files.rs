@@ -96,7 +96,7 @@ impl IndexFiles {
         }
         index.offsets.reserve_exact(offsets.len() / OFFSET_ENTRY_BYTES as usize);
         index.times.reserve_exact(times.len() / TIME_ENTRY_BYTES as usize);
-        for entry in offsets.chunks_exact(OFFSET_ENTRY_BYTES as usize) {
+        for entry in offsets.as_chunks::<{ OFFSET_ENTRY_BYTES as usize }>().0 {
             let entry = offset_entry(entry);
             let rises = (index.offsets.last())
                 .is_none_or(|last| entry.relative > last.relative && entry.position > last.position);
@@ -105,7 +105,7 @@ impl IndexFiles {
             }
             index.offsets.push(entry);
         }
-        for entry in times.chunks_exact(TIME_ENTRY_BYTES as usize) {
+        for entry in times.as_chunks::<{ TIME_ENTRY_BYTES as usize }>().0 {
             let entry = time_entry(entry);
             let rises = (index.times.last())
                 .is_none_or(|last| entry.timestamp > last.timestamp && entry.relative >= last.relative);

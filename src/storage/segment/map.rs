@@ -38,7 +38,7 @@ struct Permit;
 impl Permit {
     fn take() -> Option<Permit> {
         let more = |maps| (maps < MAPS_MAX).then_some(maps + 1);
-        MAPS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).ok().map(|_| Permit)
+        MAPS.try_update(Ordering::Relaxed, Ordering::Relaxed, more).ok().map(|_| Permit)
     }
 }
 

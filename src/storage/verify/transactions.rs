@@ -68,9 +68,9 @@ impl Transactions {
 /// The positions of malformed entries, each with its fault.
 fn entry_faults(bytes: &[u8]) -> Vec<(u64, String)> {
     let mut faults = Vec::new();
-    let entries = bytes.chunks_exact(ENTRY_BYTES);
-    let rest_bytes = entries.remainder().len();
-    for (place, entry) in entries.enumerate() {
+    let (entries, rest) = bytes.as_chunks::<ENTRY_BYTES>();
+    let rest_bytes = rest.len();
+    for (place, entry) in entries.iter().enumerate() {
         let position = (place * ENTRY_BYTES) as u64;
         match AbortedTransaction::decode(entry) {
             None => {

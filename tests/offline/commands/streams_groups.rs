@@ -6,7 +6,7 @@ use crate::support::raw::Client;
 use crate::support::requests::{Topic, new_group, topic_name};
 use crate::support::streams_member::{STREAMS_HEARTBEAT, StreamsMember, internal, reading};
 use crate::support::wait_until;
-use klamm::internal::wire::messages::StreamsGroupDescribeRequest;
+use kafka_protocol::messages::StreamsGroupDescribeRequest;
 use serde_json::json;
 
 fn heartbeat(client: &mut Client, member: &mut StreamsMember) {

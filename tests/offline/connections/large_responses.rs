@@ -7,19 +7,19 @@ use kafka_protocol::messages::alter_partition_reassignments_request::Reassignabl
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::offset_delete_request::OffsetDeleteRequestTopic;
 use kafka_protocol::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
+use kafka_protocol::messages::read_share_group_state_request::{PartitionData, ReadStateData};
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, ConsumerGroupDescribeRequest, DeleteAclsRequest, DescribeConfigsRequest,
-    DescribeGroupsRequest, DescribeProducersRequest, DescribeTransactionsRequest, ElectLeadersRequest, GroupId,
-    OffsetDeleteRequest, OffsetFetchRequest, ShareGroupDescribeRequest,
+    DescribeGroupsRequest, DescribeProducersRequest, DescribeShareGroupOffsetsRequest, DescribeTransactionsRequest,
+    ElectLeadersRequest, GroupId, OffsetDeleteRequest, OffsetFetchRequest, ReadShareGroupStateRequest,
+    ShareGroupDescribeRequest,
 };
-use klamm::internal::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
-use klamm::internal::wire::messages::read_share_group_state_request::{PartitionData, ReadStateData};
-use klamm::internal::wire::messages::{DescribeShareGroupOffsetsRequest, ReadShareGroupStateRequest};
 
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;

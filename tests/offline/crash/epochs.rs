@@ -133,7 +133,7 @@ fn kip_320_a_consumer_of_lost_records_gets_the_offset_of_the_divergence() {
 #[test]
 fn a_share_group_that_was_reset_to_lost_records_lacks_the_new_ones() {
     let (mut broker, topic, log, kept_bytes) = before_power_failure();
-    Shell::new(broker.address()).output(&format!("klamm group seek g --share --to end -t {} -y", &*topic.name));
+    Shell::new(broker.address()).output(&format!("klamm group seek g --share --to end -t {} -y", *topic.name));
     broker.kill();
     let file = File::options().write(true).open(&log).expect("the segment can be opened");
     file.set_len(kept_bytes).expect("the segment can be cut");

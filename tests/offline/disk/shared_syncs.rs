@@ -4,14 +4,14 @@ use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use kafka_protocol::messages::{
-    ApiVersionsRequest, CreateTopicsResponse, FindCoordinatorRequest, OffsetCommitRequest, ProduceRequest,
-};
-use klamm::internal::runtime::{Change, Disk, DiskWatcher};
-use klamm::internal::wire::messages::ShareAcknowledgeRequest;
-use klamm::internal::wire::messages::share_acknowledge_request::{
+use kafka_protocol::messages::share_acknowledge_request::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch,
 };
+use kafka_protocol::messages::{
+    ApiVersionsRequest, CreateTopicsResponse, FindCoordinatorRequest, OffsetCommitRequest, ProduceRequest,
+    ShareAcknowledgeRequest,
+};
+use klamm::internal::runtime::{Change, Disk, DiskWatcher};
 use tempfile::TempDir;
 
 use super::broker::{InProcess, config};

@@ -52,10 +52,7 @@ use kafka_protocol::messages::{
     SaslHandshakeRequest, SyncGroupRequest, UnregisterBrokerRequest, UpdateFeaturesRequest, alter_configs_request,
     consumer_group_heartbeat_request, incremental_alter_configs_request,
 };
-use kafka_protocol::protocol::{Encodable, Request};
-use klamm::internal::wire::ApiKey;
-use klamm::internal::wire::api::{APIS, Api, NodeRole};
-use klamm::internal::wire::messages::{
+use kafka_protocol::messages::{
     ApiVersionsRequest, DeleteGroupsRequest, DescribeLogDirsRequest, OffsetCommitRequest, OffsetFetchRequest,
     TxnOffsetCommitRequest, WriteTxnMarkersRequest,
     describe_log_dirs_request::DescribableLogDirTopic,
@@ -64,6 +61,9 @@ use klamm::internal::wire::messages::{
     txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},
     write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic},
 };
+use kafka_protocol::protocol::{Encodable, Request};
+use klamm::internal::wire::ApiKey;
+use klamm::internal::wire::api::{APIS, Api, NodeRole};
 
 use crate::mutations::node_frames::frame_for_controllers;
 use crate::mutations::share_frames::frame_for_share_groups;
@@ -71,7 +71,7 @@ use crate::mutations::streams_frames::frame_for_streams_groups;
 use crate::support::batch::{Batch, CONTROL, Record, TRANSACTIONAL, ZSTD};
 use crate::support::queues::share_requests::StateKeys;
 use crate::support::random::Random;
-use crate::support::raw::{as_known, with_length};
+use crate::support::raw::with_length;
 use crate::support::requests::{Topic, fetch_request, metadata_request, produce_request, text, topic_name};
 
 /// The APIs that a broker serves.
@@ -315,7 +315,7 @@ pub fn frame_of(random: &mut Random, topic: &Topic, api: ApiKey, version: i16) -
             encode(&UnregisterBrokerRequest::default().with_broker_id(id), version)
         }
         ApiKey::UnregisterController => {
-            let request = klamm::internal::wire::messages::UnregisterControllerRequest::default();
+            let request = kafka_protocol::messages::UnregisterControllerRequest::default();
             encode(&request.with_controller_id(*random.pick(&[-1, 1, 77])), version)
         }
         ApiKey::DescribeClientQuotas => {
@@ -545,6 +545,6 @@ pub fn encode<R: Request>(request: &R, version: i16) -> Vec<u8> {
         .with_client_id(Some(text("mutant")));
     let mut body = BytesMut::new();
     header.encode(&mut body, R::header_version(version)).expect("the header can be encoded");
-    request.encode(&mut body, as_known::<R>(version)).expect("the request can be encoded at this version");
+    request.encode(&mut body, version).expect("the request can be encoded at this version");
     with_length(&body)
 }

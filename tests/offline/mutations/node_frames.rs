@@ -1,5 +1,6 @@
 //! Valid frames of the APIs that only controllers accept, and damaged ones that do not stop a controller.
 
+use kafka_protocol::messages;
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use kafka_protocol::messages::assign_replicas_to_dirs_request::{self, DirectoryData};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
@@ -8,8 +9,8 @@ use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterPartitionRequest, AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerId,
     BrokerRegistrationRequest, ControllerRegistrationRequest, EnvelopeRequest, FetchSnapshotRequest,
 };
+use klamm::internal::wire::ApiKey;
 use klamm::internal::wire::api::{APIS, NodeRole, QUORUM_MESSAGE};
-use klamm::internal::wire::{ApiKey, messages};
 use uuid::Uuid;
 
 use crate::mutations::frames::{encode, frame_of};

@@ -1,9 +1,9 @@
 //! Valid frames of the APIs of share groups. They use a few groups and members, so that requests find the sessions and states of
 //! earlier ones.
 
+use kafka_protocol::messages::share_fetch_request::ForgottenTopic;
 use kafka_protocol::messages::{GroupId, ShareGroupDescribeRequest};
 use klamm::internal::wire::ApiKey;
-use klamm::internal::wire::messages::share_fetch_request::ForgottenTopic;
 
 use crate::mutations::frames::encode;
 use crate::support::queues::share_requests::{

@@ -1,9 +1,8 @@
 //! Valid request frames for the APIs of streams groups.
 
-use kafka_protocol::messages::GroupId;
+use kafka_protocol::messages::streams_group_heartbeat_request::{CopartitionGroup, Endpoint, TaskOffset};
+use kafka_protocol::messages::{GroupId, StreamsGroupDescribeRequest, StreamsGroupTopologyDescriptionUpdateRequest};
 use klamm::internal::wire::ApiKey;
-use klamm::internal::wire::messages::streams_group_heartbeat_request::{CopartitionGroup, Endpoint, TaskOffset};
-use klamm::internal::wire::messages::{StreamsGroupDescribeRequest, StreamsGroupTopologyDescriptionUpdateRequest};
 
 use crate::mutations::frames::encode;
 use crate::support::random::Random;

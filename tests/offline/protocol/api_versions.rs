@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::ApiVersionsResponse;
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::StrBytes;
-use klamm::internal::wire::messages::ApiVersionsRequest;
 
 use crate::protocol::connect;
 use crate::support::raw::decode_response;

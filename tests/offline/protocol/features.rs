@@ -1,11 +1,11 @@
 //! UpdateFeatures (key 57, versions 0–2), and the features in ApiVersions (18, from version 3).
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::DescribeQuorumRequest;
 use kafka_protocol::messages::describe_quorum_request::TopicData;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
-use kafka_protocol::messages::{ApiVersionsResponse, UpdateFeaturesRequest, UpdateFeaturesResponse};
-use klamm::internal::wire::messages::ApiVersionsRequest;
+use kafka_protocol::messages::{
+    ApiVersionsRequest, ApiVersionsResponse, DescribeQuorumRequest, UpdateFeaturesRequest, UpdateFeaturesResponse,
+};
 
 use crate::protocol::connect;
 use crate::support::broker::Broker;

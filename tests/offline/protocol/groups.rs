@@ -324,7 +324,7 @@ fn five_hundred_members_that_join_at_once_share_a_thousand_partitions() {
     let (group, ready) = (new_group(&mut client), Barrier::new(MEMBERS));
     let topic = Topic::create(&mut client, PARTITIONS as i32, &[]);
     let began = Instant::now();
-    let mut shares = std::thread::scope(|scope| {
+    let shares = std::thread::scope(|scope| {
         let members: Vec<_> = (0..MEMBERS)
             .map(|_| {
                 let connection = client.again(broker.address());
@@ -340,8 +340,7 @@ fn five_hundred_members_that_join_at_once_share_a_thousand_partitions() {
         members.into_iter().flat_map(|member| member.join().expect("it settles")).collect::<Vec<u8>>()
     });
     println!("{MEMBERS} members had their assignments after {:?}", began.elapsed());
-    let mut partitions: Vec<_> =
-        shares.chunks_exact_mut(4).map(|each| u32::from_be_bytes([each[0], each[1], each[2], each[3]])).collect();
+    let mut partitions: Vec<_> = shares.as_chunks::<4>().0.iter().copied().map(u32::from_be_bytes).collect();
     partitions.sort_unstable();
     assert!(partitions.into_iter().eq(0..PARTITIONS as u32));
 }

@@ -4,7 +4,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 
 use kafka_protocol::messages::AlterReplicaLogDirsRequest;
-use klamm::internal::wire::messages::{
+use kafka_protocol::messages::{
     DescribeLogDirsRequest,
     describe_log_dirs_request::DescribableLogDirTopic,
     describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult},

@@ -5,7 +5,7 @@
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{DeleteTopicsRequest, GroupId};
-use klamm::internal::wire::messages::{
+use kafka_protocol::messages::{
     OffsetCommitRequest, OffsetFetchRequest,
     offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
     offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics},

@@ -1,11 +1,12 @@
 //! Share groups (KIP-932) where Klamm does more than Apache Kafka: fetches that wake, settings that are refused, dead letters that wait.
 
 use kafka_protocol::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use kafka_protocol::messages::fetch_response::PartitionData;
-use kafka_protocol::messages::{CreatePartitionsRequest, GroupId, ShareGroupHeartbeatRequest};
+use kafka_protocol::messages::{
+    CreatePartitionsRequest, DescribeShareGroupOffsetsRequest, GroupId, ShareFetchRequest, ShareGroupHeartbeatRequest,
+};
 use klamm::internal::wire::extensions::SHARE_STATUS_TAG;
-use klamm::internal::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
-use klamm::internal::wire::messages::{DescribeShareGroupOffsetsRequest, ShareFetchRequest};
 use klamm::internal::wire::share_status::{ShareStatus, Unfinished};
 
 use crate::support::batch::Batch;
@@ -160,7 +161,7 @@ fn retention_is_reported_when_a_group_gets_delays() {
     let mut fixture = Fixture::start(&[]);
     assert_eq!(fixture.configure(SELECTING[0].0, SELECTING[0].1), None);
     let reported =
-        format!("are deleted before their delivery group={GROUP} topic={} seconds=604800", &*fixture.topic.name);
+        format!("are deleted before their delivery group={GROUP} topic={} seconds=604800", *fixture.topic.name);
     wait_until("the log names the topic and its retention", || fixture.broker.log().contains(&reported));
 }
 
@@ -197,7 +198,7 @@ fn kip_1191_a_dead_letter_that_cannot_be_written_holds_its_record() {
         .read_to_string()
         .unwrap();
     for (name, value) in [("held", 1), ("rejected_total", 1), ("deleted_total", 0)] {
-        let line = format!("klamm_share_{name}{{group=\"{GROUP}\",topic=\"{}\"}} {value}\n", &*fixture.topic.name);
+        let line = format!("klamm_share_{name}{{group=\"{GROUP}\",topic=\"{}\"}} {value}\n", *fixture.topic.name);
         assert!(metrics.contains(&line), "{line}");
     }
     fixture.broker.kill();
@@ -255,7 +256,7 @@ fn a_topic_that_is_created_again_is_read_from_its_first_record_by_a_new_coordina
     let join = heartbeat.clone().with_subscribed_topic_names(Some(vec![name.clone()]));
     let heartbeat = heartbeat.with_member_epoch(fixture.client.call(&join, 1).member_epoch);
     let shell = Shell::new(fixture.broker.address());
-    shell.output(&format!("klamm topic delete {} -y", &*name));
+    shell.output(&format!("klamm topic delete {} -y", *name));
     wait_for_effect(&mut fixture.client);
     fixture.topic = Topic::create_named(&mut fixture.client, name, 1, &[]);
     fixture.produce(&Batch::of(&["job"]), 0);
@@ -279,7 +280,7 @@ fn new_records_at_the_offsets_of_lost_ones_are_delivered() {
     assert_eq!(member.fetch(9, LONG_MS), [Acquired { last: 3, ..one(0, 1) }]);
     member.acknowledge(Acquired { last: 3, ..one(1, 1) }, ACCEPT);
     fixture.broker.kill();
-    let segment = fixture.broker.data().join(format!("{}-0/{:020}.log", &*fixture.topic.name, 0));
+    let segment = fixture.broker.data().join(format!("{}-0/{:020}.log", *fixture.topic.name, 0));
     std::fs::File::options().write(true).open(segment).unwrap().set_len(kept.build().len() as u64).unwrap();
     crate::support::remove_journal(&fixture.broker.data());
     // The second start shows that the stored state was corrected.
@@ -383,7 +384,7 @@ fn a_large_batch_with_one_key_is_delivered_record_by_record() {
     for (offset, value) in (0..).zip(&expected) {
         let response = member.client.call(&member.session.fetch(9, LONG_MS), VERSION);
         assert_eq!(acquired(&response), Ok(vec![one(offset, 1)]));
-        let records = PartitionData::default().with_records(Some(response.responses[0].partitions[0].records.clone()));
+        let records = PartitionData::default().with_records(response.responses[0].partitions[0].records.clone());
         assert_eq!(values(&records), [value.as_str()]);
         member.session.acknowledge(one(offset, 1), ACCEPT);
     }
@@ -428,8 +429,8 @@ fn a_record_without_a_key_gets_a_dead_letter_in_a_compacted_topic() {
     member.acknowledge(one(0, 1), REJECT);
     wait_until("it has a dead letter", || fixture.status().totals.dead_letters == 1);
     let shell = Shell::new(fixture.broker.address());
-    shell.output(&format!("klamm redrive {} -y", &*dead_letters.name));
-    assert_eq!(shell.output(&format!("klamm consume {} -e -f '[%k]%s'", &*fixture.topic.name)), "[]job[]job");
+    shell.output(&format!("klamm redrive {} -y", *dead_letters.name));
+    assert_eq!(shell.output(&format!("klamm consume {} -e -f '[%k]%s'", *fixture.topic.name)), "[]job[]job");
 }
 
 #[test]
@@ -443,7 +444,7 @@ fn a_dead_letter_without_content_is_sent_back_only_with_its_own_record() {
     member.acknowledge(one(0, 1), REJECT);
     wait_until("it has a dead letter", || fixture.status().totals.dead_letters == 1);
     let shell = Shell::new(fixture.broker.address());
-    let redrive = format!("klamm redrive {} --dry-run", &*dead_letters.name);
+    let redrive = format!("klamm redrive {} --dry-run", *dead_letters.name);
     assert_eq!(shell.json(&redrive)[0]["records"], 1);
     let name = &*fixture.topic.name;
     shell.output(&format!(

@@ -7,7 +7,7 @@ use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, D
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, DeleteRecordsRequest, DescribeTransactionsRequest, GroupId, TransactionalId,
 };
-use klamm::internal::wire::messages::{
+use kafka_protocol::messages::{
     OffsetFetchRequest, TxnOffsetCommitRequest,
     offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics},
     txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},

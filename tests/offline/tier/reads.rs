@@ -140,7 +140,7 @@ fn a_share_group_gets_each_offloaded_record_once() {
         let response = client.call(&session.fetch(10, 500), VERSION);
         for range in acquired(&response).unwrap() {
             assert_eq!(range.deliveries, 1);
-            let batches = batch::read(&response.responses[0].partitions[0].records);
+            let batches = batch::read(response.responses[0].partitions[0].records.as_ref().unwrap());
             let values = batches.into_iter().flat_map(|batch| batch.values);
             records.extend(values.filter(|(offset, _)| (range.first..=range.last).contains(offset)));
             session.acknowledge(range, ACCEPT);

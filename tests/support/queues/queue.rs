@@ -176,8 +176,11 @@ impl Queue<'_> {
             let asked_at = Instant::now();
             let response = client.call_unless_killed(&request, VERSION)?;
             let ranges = acquired(&response).ok()?;
-            let batches =
-                response.responses.iter().flat_map(|topic| &topic.partitions).flat_map(|one| batch::read(&one.records));
+            let batches = response
+                .responses
+                .iter()
+                .flat_map(|topic| &topic.partitions)
+                .flat_map(|one| batch::read(one.records.as_ref().expect("records are never null")));
             let values: BTreeMap<i64, String> = batches.flat_map(|batch| batch.values).collect();
             let mut ledger = ledger.lock().ok()?;
             for (offset, is_rejected) in finishing.drain(..) {

@@ -2,14 +2,14 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use klamm::internal::wire::messages::alter_share_group_offsets_request::{
+use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
-use klamm::internal::wire::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
-use klamm::internal::wire::messages::describe_share_group_offsets_request::{
+use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
+use kafka_protocol::messages::describe_share_group_offsets_request::{
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
 };
-use klamm::internal::wire::messages::{
+use kafka_protocol::messages::{
     AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, DeleteShareGroupStateRequest,
     DescribeShareGroupOffsetsRequest, FindCoordinatorRequest, GroupId, InitializeShareGroupStateRequest,
     ReadShareGroupStateRequest, ReadShareGroupStateSummaryRequest, ShareAcknowledgeRequest, ShareFetchRequest,

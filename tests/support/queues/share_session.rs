@@ -4,10 +4,12 @@ use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use kafka_protocol::messages::{AlterShareGroupOffsetsRequest, GroupId, IncrementalAlterConfigsRequest, TopicName};
+use kafka_protocol::messages::share_fetch_request::{AcknowledgementBatch, FetchPartition, FetchTopic};
+use kafka_protocol::messages::{
+    AlterShareGroupOffsetsRequest, GroupId, IncrementalAlterConfigsRequest, ShareFetchRequest, ShareFetchResponse,
+    TopicName,
+};
 use kafka_protocol::protocol::StrBytes;
-use klamm::internal::wire::messages::share_fetch_request::{AcknowledgementBatch, FetchPartition, FetchTopic};
-use klamm::internal::wire::messages::{ShareFetchRequest, ShareFetchResponse};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 

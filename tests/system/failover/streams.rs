@@ -3,8 +3,9 @@
 use std::process::Command;
 
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, FindCoordinatorRequest, GroupId};
-use klamm::internal::wire::messages::StreamsGroupDescribeRequest;
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, BrokerId, FindCoordinatorRequest, GroupId, StreamsGroupDescribeRequest,
+};
 
 use crate::external::java::Tools;
 use crate::external::worker::Worker;

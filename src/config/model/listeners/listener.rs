@@ -170,7 +170,7 @@ impl Suggested {
         let mut words = Vec::new();
         let mut is_negated = false;
         for word in name.split(|letter: char| !letter.is_ascii_alphabetic()) {
-            words.extend(Some(word).filter(|_| !is_negated));
+            words.extend((!is_negated).then_some(word));
             is_negated = matches!(word, "NO" | "NON" | "NOT" | "WITHOUT");
         }
         let has = |marks: &[&str]| {

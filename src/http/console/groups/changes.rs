@@ -23,7 +23,7 @@ use crate::security::{Operation, Resource};
 use crate::types::{GroupKind, Offset, PartitionIndex, TopicName, TopicPartition};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -110,7 +110,7 @@ impl Page for Preview {
         Head::new(Section::Groups, format!("Reset offsets of group {}?", name(&self.group)))
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         const COLUMNS: [Column; 5] = [
             Column::text("Topic"),
             Column::number("Partition"),

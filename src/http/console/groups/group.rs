@@ -22,7 +22,7 @@ use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::tools::diagnosis::{Facts, Remark, diagnose};
 use crate::types::{GroupKind, TimestampMs, TopicPartition};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::collections::{BTreeSet, HashMap};
 
@@ -109,7 +109,7 @@ impl Page for AnyGroup {
         }
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         let (content, id) = match self {
             AnyGroup::Consumers(page) => (page.render(request), &page.group.id),
             AnyGroup::Share(page) => (page.render(request), &page.group.id),
@@ -224,7 +224,7 @@ impl Page for GroupPage {
         Head::new(Section::Groups, name(&self.group.id))
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         html! {
             (live("figures", html! {
                 @for remark in &self.remarks {
@@ -252,7 +252,7 @@ impl Page for GroupPage {
 }
 
 impl GroupPage {
-    fn render_partitions(&self, request: &PageRequest) -> Markup {
+    fn render_partitions(&self, request: &PageRequest) -> Html {
         const COLUMNS: [Column; 7] = [
             Column::text("Topic"),
             Column::number("Partition"),
@@ -286,7 +286,7 @@ impl GroupPage {
         }
     }
 
-    fn render_members(&self) -> Markup {
+    fn render_members(&self) -> Html {
         const COLUMNS: [Column; 4] = [
             Column::text("Client ID"),
             Column::text("Address"),
@@ -309,7 +309,7 @@ impl GroupPage {
     }
 
     /// Leads to the record at which the group is stuck, and to the preview of a reset that skips it.
-    fn skip_form(&self, request: &PageRequest, (topic, index): &Partition, offset: i64) -> Markup {
+    fn skip_form(&self, request: &PageRequest, (topic, index): &Partition, offset: i64) -> Html {
         let id = &self.group.id;
         let may_read = request.allows(Operation::Read, Resource::Topic(topic));
         let link = html! { a href=(format!("topics/{topic}/{index}/{offset}")) { "Open the record" } };
@@ -325,7 +325,7 @@ impl GroupPage {
         }
     }
 
-    fn reset_form(&self, request: &PageRequest) -> Markup {
+    fn reset_form(&self, request: &PageRequest) -> Html {
         let id = &self.group.id;
         let reset = Form::new(request, "reset");
         let topics: BTreeSet<&str> = self.partitions.iter().map(|row| row.topic.as_str()).collect();
@@ -343,7 +343,7 @@ impl GroupPage {
     }
 }
 
-fn delete_form(request: &PageRequest, id: &str) -> Markup {
+fn delete_form(request: &PageRequest, id: &str) -> Html {
     let delete = Form::new(request, "delete");
     html! {
         @if request.may_change(Operation::Delete, Resource::Group(id)) {

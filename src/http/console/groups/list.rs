@@ -11,7 +11,7 @@ use crate::console::request::PageRequest;
 use crate::error::HttpError;
 use crate::snapshot;
 use crate::types::OFFSETS_TOPIC;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 /// The group with the largest lag needs attention first.
@@ -44,7 +44,7 @@ impl Page for Groups {
         Head::new(Section::Groups, "Groups")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         let (rows, links) = paged(&request.address, &self.groups);
         let hint = html! {
             @if request.viewer.is_limited() { "There are no groups that your ACLs let you describe." }

@@ -8,7 +8,7 @@ use crate::console::html::text::{count, duration, name};
 use crate::console::reports::Reports;
 use crate::console::request::PageRequest;
 use crate::types::GroupKind;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -56,7 +56,7 @@ pub(in crate::console) fn rows(request: &PageRequest, groups: &[GroupLag], repor
     groups.iter().map(row).collect()
 }
 
-pub(in crate::console) fn table(groups: &[GroupRow], sort: Option<Sort<'_>>) -> Markup {
+pub(in crate::console) fn table(groups: &[GroupRow], sort: Option<Sort<'_>>) -> Html {
     const COLUMNS: [Column; 5] = [
         Column::text("Group").sorted_by("name"),
         Column::text("State").sorted_by("state"),
@@ -82,7 +82,7 @@ pub(in crate::console) fn table(groups: &[GroupRow], sort: Option<Sort<'_>>) -> 
     )
 }
 
-pub(super) fn state(state: &str) -> Markup {
+pub(super) fn state(state: &str) -> Html {
     let tone = match state {
         "Stable" => Tone::Good,
         "Empty" | "Dead" => Tone::Neutral,

@@ -14,7 +14,7 @@ use crate::error::HttpError;
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -72,7 +72,7 @@ impl Page for GroupSettings {
         head(request, &self.group, "Settings")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         let may_change = request.may_change(Operation::AlterConfigs, Resource::Group(&self.group));
         let form = |setting: &Setting| {
             let definition = GROUP_SETTINGS.iter().find(|known| known.name == setting.name);

@@ -12,7 +12,7 @@ use crate::console::page::Page;
 use crate::console::request::PageRequest;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, TimestampMs};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::collections::{BTreeSet, HashMap};
 
@@ -157,7 +157,7 @@ impl Page for SharePage {
         head(request, &self.group.id, "Overview")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         let sum = |field: fn(&PartitionRow) -> Option<i64>| {
             self.partitions.iter().filter_map(field).reduce(|a, b| a + b).map_or("–".into(), count)
         };
@@ -182,7 +182,7 @@ impl Page for SharePage {
 }
 
 impl SharePage {
-    fn render_partitions(&self, request: &PageRequest) -> Markup {
+    fn render_partitions(&self, request: &PageRequest) -> Html {
         const COLUMNS: [Column; 9] = [
             Column::text("Topic"),
             Column::number("Partition"),
@@ -221,7 +221,7 @@ impl SharePage {
         }
     }
 
-    fn render_members(&self) -> Markup {
+    fn render_members(&self) -> Html {
         const COLUMNS: [Column; 3] = [Column::text("Client ID"), Column::text("Address"), Column::number("Partitions")];
         let (rows, more) = first(&self.members);
         html! {

@@ -3,7 +3,7 @@
 use crate::client::admin::{Group, GroupLag, Task};
 use crate::console::html::table::{Column, first, table};
 use crate::console::html::text::{count, name};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::collections::HashMap;
 
@@ -33,7 +33,7 @@ pub(super) fn rows(group: &Group, lag: &GroupLag) -> Vec<TaskRow> {
     rows
 }
 
-pub(super) fn render(tasks: &[TaskRow]) -> Markup {
+pub(super) fn render(tasks: &[TaskRow]) -> Html {
     const COLUMNS: [Column; 4] =
         [Column::text("Task"), Column::number("Unread records"), Column::text("Active on"), Column::text("Standbys")];
     let (rows, more) = first(tasks);

@@ -5,7 +5,7 @@ use super::text::{bytes, duration, list, rounded};
 use crate::console::address::Address;
 use crate::history::INTERVAL;
 use crate::types::TimestampMs;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::fmt::Write;
 use std::time::Duration;
@@ -89,7 +89,7 @@ impl Chart {
     }
 
     /// Names the brokers that some of the last `intervals` lack.
-    fn render_gap(&self, intervals: usize) -> Option<Markup> {
+    fn render_gap(&self, intervals: usize) -> Option<Html> {
         let gap = self.gap.as_ref()?;
         let complete = self.values.len().saturating_sub(gap.values);
         let until = TimestampMs(self.end_ms - complete as i64 * INTERVAL_MS);
@@ -100,7 +100,7 @@ impl Chart {
         })
     }
 
-    fn render(&self, intervals: usize) -> Markup {
+    fn render(&self, intervals: usize) -> Html {
         let values = &self.values[self.values.len().saturating_sub(intervals + 1)..];
         let peak = values.iter().copied().fold(0.0, f64::max);
         let last = values.last().copied().unwrap_or(0.0);
@@ -135,13 +135,13 @@ impl Chart {
 }
 
 /// The labels of the vertical axis.
-pub(in crate::console) fn scale(unit: Unit, top: f64) -> Markup {
+pub(in crate::console) fn scale(unit: Unit, top: f64) -> Html {
     let label = |value| unit.format(value).replace(".0 ", " ");
     html! { div.scale aria-hidden="true" { span { (label(top)) } span { (label(top / 2.0)) } span { "0" } } }
 }
 
 /// Charts below a heading, with links that choose their time span.
-pub(in crate::console) fn charts(address: &Address, heading: &str, charts: &[Chart]) -> Markup {
+pub(in crate::console) fn charts(address: &Address, heading: &str, charts: &[Chart]) -> Html {
     let (current, _, intervals) =
         SPANS.into_iter().find(|span| span.0 == address.query.get("span")).unwrap_or(SPANS[0]);
     html! {

@@ -1,7 +1,7 @@
 //! Renders forms. A form that was rejected keeps its input, and shows the error beside the field that is wrong.
 
 use crate::console::request::{PageRequest, Rejection};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::sync::atomic::Ordering;
 
 /// A form on a page.
@@ -21,7 +21,7 @@ impl<'a> Form<'a> {
     }
 
     /// The form element around the fields of a change.
-    pub(in crate::console) fn post(&self, action: &str, fields: Markup) -> Markup {
+    pub(in crate::console) fn post(&self, action: &str, fields: Html) -> Html {
         html! {
             form.fields method="post" action=(action) data-form=(self.id) {
                 input type="hidden" name="token" value=(self.request.state.gate.token(&self.request.viewer));
@@ -33,17 +33,17 @@ impl<'a> Form<'a> {
     }
 
     /// The form element around fields that ask for another page.
-    pub(in crate::console) fn get(&self, action: &str, fields: Markup) -> Markup {
+    pub(in crate::console) fn get(&self, action: &str, fields: Html) -> Html {
         html! { form.fields action=(action) data-form=(self.id) { (fields) (self.error()) } }
     }
 
     /// A box that opens to show the form.
-    pub(in crate::console) fn panel(&self, title: &str, form: Markup) -> Markup {
+    pub(in crate::console) fn panel(&self, title: &str, form: Html) -> Html {
         html! { details.panel open[self.is_rejected()] { summary { (title) } (form) } }
     }
 
     /// A link in a row of a table that opens to show the form, so that a change takes two clicks.
-    pub(in crate::console) fn confirm(&self, title: &str, action: &str, fields: Markup) -> Markup {
+    pub(in crate::console) fn confirm(&self, title: &str, action: &str, fields: Html) -> Html {
         html! { details.confirm open[self.is_rejected()] { summary { (title) } (self.post(action, fields)) } }
     }
 
@@ -56,14 +56,14 @@ impl<'a> Form<'a> {
     }
 
     /// The error, unless it has been rendered.
-    fn error(&self) -> Markup {
+    fn error(&self) -> Html {
         let unshown = self.rejection().filter(|rejection| !rejection.is_shown.swap(true, Ordering::Relaxed));
         html! { @if let Some(rejection) = unshown { p.error #error role="alert" { (rejection.error.message) } } }
     }
 }
 
 /// A hidden field.
-pub(in crate::console) fn hidden(name: &str, value: impl maud::Render) -> Markup {
+pub(in crate::console) fn hidden(name: &str, value: impl maud::ToHtml) -> Html {
     html! { input type="hidden" name=(name) value=(value); }
 }
 
@@ -103,16 +103,16 @@ impl<'a> Field<'a> {
         Field { class, ..self }
     }
 
-    pub(in crate::console) fn text(&self) -> Markup {
+    pub(in crate::console) fn text(&self) -> Html {
         self.input("text", self.current())
     }
 
     /// A password is never sent back to the browser.
-    pub(in crate::console) fn password(&self) -> Markup {
+    pub(in crate::console) fn password(&self) -> Html {
         self.input("password", "")
     }
 
-    pub(in crate::console) fn area(&self, rows: usize) -> Markup {
+    pub(in crate::console) fn area(&self, rows: usize) -> Html {
         let wrong = self.is_wrong();
         // Browsers drop a line break at the start of the text.
         self.labelled(html! {
@@ -125,7 +125,7 @@ impl<'a> Field<'a> {
     pub(in crate::console) fn select(
         &self,
         options: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
-    ) -> Markup {
+    ) -> Html {
         let wrong = self.is_wrong();
         self.labelled(html! {
             select name=(self.name) autofocus[wrong] aria-invalid=[wrong.then_some("true")]
@@ -138,7 +138,7 @@ impl<'a> Field<'a> {
     }
 
     /// A checkbox, which is ticked if the value is not empty.
-    pub(in crate::console) fn checkbox(&self) -> Markup {
+    pub(in crate::console) fn checkbox(&self) -> Html {
         html! {
             label.check.whole {
                 input type="checkbox" name=(self.name) value="1" checked[!self.current().is_empty()]; (self.label)
@@ -146,7 +146,7 @@ impl<'a> Field<'a> {
         }
     }
 
-    fn input(&self, kind: &str, value: &str) -> Markup {
+    fn input(&self, kind: &str, value: &str) -> Html {
         let wrong = self.is_wrong();
         self.labelled(html! {
             input type=(kind) name=(self.name) value=(value) placeholder=(self.hint) required[self.is_required]
@@ -155,7 +155,7 @@ impl<'a> Field<'a> {
         })
     }
 
-    fn labelled(&self, control: Markup) -> Markup {
+    fn labelled(&self, control: Html) -> Html {
         html! {
             div class=(self.class) {
                 label { span { (self.label) } (control) }

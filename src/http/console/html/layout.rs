@@ -7,7 +7,7 @@ use crate::console::assets;
 use crate::security::{Operation, Resource};
 use crate::types::TimestampMs;
 use crate::viewer::Viewer;
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 /// Why the console offers no changes.
 pub(in crate::console) const READ_ONLY: &str = "The console is read-only. To allow changes, start the broker with --admin-write \
@@ -76,7 +76,7 @@ pub(in crate::console) struct Frame<'a> {
 
 impl Frame<'_> {
     /// A complete HTML page.
-    pub(in crate::console) fn render(&self, head: &Head, content: &Markup) -> Markup {
+    pub(in crate::console) fn render(&self, head: &Head, content: &Html) -> Html {
         let (tabs, current) = &head.tabs;
         let node = self.access.map(|(running, _)| {
             (running.context.services.config.node_id, running.context.services.image().cluster_id.to_string())
@@ -149,7 +149,7 @@ impl Frame<'_> {
     }
 
     /// Why a viewer without a login sees little, and how to see more.
-    fn note_for_anonymous(&self) -> Option<Markup> {
+    fn note_for_anonymous(&self) -> Option<Html> {
         let (running, _) = self.access.filter(|(_, viewer)| viewer.is_anonymous())?;
         let config = &running.context.services.config;
         let has_logins = config.listeners.iter().any(|one| config.is_for_clients(one) && one.sasl.is_some());
@@ -160,7 +160,7 @@ impl Frame<'_> {
         } })
     }
 
-    fn navigation(&self, current: Section) -> Markup {
+    fn navigation(&self, current: Section) -> Html {
         let allows = |operation| {
             self.access.is_none_or(|(running, viewer)| {
                 viewer.allows(&running.context.services.authorizer, operation, Resource::Cluster)
@@ -185,17 +185,17 @@ impl Frame<'_> {
 }
 
 /// A part of a page that the script replaces every few seconds. Its name must be unique on the page.
-pub(in crate::console) fn live(name: &str, content: Markup) -> Markup {
+pub(in crate::console) fn live(name: &str, content: Html) -> Html {
     html! { div data-live=(name) { (content) } }
 }
 
 /// Whether the script refreshes a page with this content.
-pub(in crate::console) fn is_live(content: &Markup) -> bool {
-    content.0.contains(" data-live=\"")
+pub(in crate::console) fn is_live(content: &Html) -> bool {
+    content.clone().into_string().contains(" data-live=\"")
 }
 
 /// A labelled value, in a `dl.tiles`.
-pub(in crate::console) fn tile(name: &str, value: impl maud::Render) -> Markup {
+pub(in crate::console) fn tile(name: &str, value: impl maud::ToHtml) -> Html {
     html! { div.tile { dt { (name) } dd { (value) } } }
 }
 
@@ -209,7 +209,7 @@ pub(in crate::console) enum Tone {
 }
 
 /// A state as a coloured label.
-pub(in crate::console) fn badge(tone: Tone, text: &str) -> Markup {
+pub(in crate::console) fn badge(tone: Tone, text: &str) -> Html {
     let class = match tone {
         Tone::Good => "badge good",
         Tone::Neutral => "badge",
@@ -233,7 +233,7 @@ pub(in crate::console) enum Precision {
 }
 
 /// A time in UTC, which the script converts to the viewer's time zone.
-pub(in crate::console) fn moment(at: TimestampMs, precision: Precision) -> Markup {
+pub(in crate::console) fn moment(at: TimestampMs, precision: Precision) -> Html {
     let (from, to) = match precision {
         Precision::Clock => (11, 16),
         Precision::Minute => (0, 16),
@@ -249,7 +249,7 @@ pub(in crate::console) fn moment(at: TimestampMs, precision: Precision) -> Marku
 }
 
 /// A field that filters a list by name, with more fields in `more`.
-pub(in crate::console) fn name_filter(address: &Address, action: &str, more: Markup) -> Markup {
+pub(in crate::console) fn name_filter(address: &Address, action: &str, more: Html) -> Html {
     html! {
         form.filter action=(action) {
             input type="search" name="q" value=(address.query.get("q")) aria-label="Filter by name"
@@ -262,7 +262,7 @@ pub(in crate::console) fn name_filter(address: &Address, action: &str, more: Mar
 }
 
 /// The text in place of an empty list: `hint`, unless a filter is the reason.
-pub(in crate::console) fn empty(address: &Address, what: &str, hint: Markup) -> Markup {
+pub(in crate::console) fn empty(address: &Address, what: &str, hint: Html) -> Html {
     html! {
         p.empty {
             @match address.query.get("q").trim() {

@@ -2,7 +2,7 @@
 
 use super::text::count;
 use crate::console::address::Address;
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::cmp::Ordering;
 
 /// Rows on one page.
@@ -50,7 +50,7 @@ impl<'a> Sort<'a> {
         rows.sort_by(|a, b| if self.is_descending { compare(b, a) } else { compare(a, b) });
     }
 
-    fn head(&self, column: &Column, key: &str) -> Markup {
+    fn head(&self, column: &Column, key: &str) -> Html {
         let is_current = key == self.key;
         // The first click shows the largest numbers first, and names from A to Z.
         let descends_next = if is_current { !self.is_descending } else { column.is_number };
@@ -62,12 +62,12 @@ impl<'a> Sort<'a> {
 }
 
 /// A table that scrolls sideways on a narrow screen. Its name must be unique on the page.
-pub(in crate::console) fn table(name: &str, columns: &[Column], rows: Markup) -> Markup {
+pub(in crate::console) fn table(name: &str, columns: &[Column], rows: Html) -> Html {
     sorted_table(name, columns, None, rows)
 }
 
 /// A table whose column heads are links that sort it.
-pub(in crate::console) fn sorted_table(name: &str, columns: &[Column], sort: Option<Sort<'_>>, rows: Markup) -> Markup {
+pub(in crate::console) fn sorted_table(name: &str, columns: &[Column], sort: Option<Sort<'_>>, rows: Html) -> Html {
     html! {
         div.table role="region" aria-label=(name) tabindex="0" { table {
             thead { tr { @for column in columns {
@@ -82,7 +82,7 @@ pub(in crate::console) fn sorted_table(name: &str, columns: &[Column], sort: Opt
 }
 
 /// The rows of the page in the field `page` of the query, and links to the previous and the next page.
-pub(in crate::console) fn paged<'a, T>(address: &Address, rows: &'a [T]) -> (&'a [T], Markup) {
+pub(in crate::console) fn paged<'a, T>(address: &Address, rows: &'a [T]) -> (&'a [T], Html) {
     let last = rows.len().saturating_sub(1) / ROWS_MAX;
     let page = address.query.get("page").parse().unwrap_or(0).min(last);
     let from = page * ROWS_MAX;
@@ -101,7 +101,7 @@ pub(in crate::console) fn paged<'a, T>(address: &Address, rows: &'a [T]) -> (&'a
 }
 
 /// The first rows of a table without pages, and a note on how many are left out.
-pub(in crate::console) fn first<T>(rows: &[T]) -> (&[T], Markup) {
+pub(in crate::console) fn first<T>(rows: &[T]) -> (&[T], Html) {
     let (shown, rest) = rows.split_at(rows.len().min(ROWS_MAX));
     (shown, html! { @if !rest.is_empty() { p.note { "and " (count(rest.len())) " more" } } })
 }

@@ -17,7 +17,7 @@ use crate::metadata::Topic;
 use crate::security::Resource;
 use crate::snapshot::Snapshot;
 use crate::types::{Finding, Harm};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::cmp::Reverse;
 
@@ -127,7 +127,7 @@ impl Page for Overview {
         Head::new(Section::Overview, "Overview")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         let node_id = request.services().config.node_id;
         let has_other_brokers = request.services().image().brokers.keys().any(|id| *id != node_id);
         let here = if has_other_brokers { " here" } else { "" };
@@ -167,7 +167,7 @@ impl Page for Overview {
 }
 
 impl Overview {
-    fn render_findings(&self, request: &PageRequest) -> Markup {
+    fn render_findings(&self, request: &PageRequest) -> Html {
         let harm = |harm| match harm {
             Harm::Outage => badge(Tone::Bad, "Outage"),
             Harm::Risk => badge(Tone::Warning, "Risk"),
@@ -190,7 +190,7 @@ impl Overview {
         }
     }
 
-    fn render_topics(&self, request: &PageRequest) -> Markup {
+    fn render_topics(&self, request: &PageRequest) -> Html {
         const COLUMNS: [Column; 3] = [Column::text("Topic"), Column::number("Written"), Column::number("Size")];
         html! {
             @if self.busiest_topics.is_empty() {

@@ -24,7 +24,7 @@ use crate::tools::placement::{KeySample, SAMPLED_OFFSETS};
 use crate::types::{Offset, PartitionIndex};
 use axum::extract::Path;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::ops::ControlFlow;
 use tokio_util::sync::CancellationToken;
 
@@ -101,7 +101,7 @@ fn sample_keys(search: &Search, partitions: usize) -> KeySample {
 }
 
 impl Copying {
-    fn handle(&mut self, event: &SearchEvent) -> Markup {
+    fn handle(&mut self, event: &SearchEvent) -> Html {
         match event {
             SearchEvent::Found(record) => {
                 self.send(record);

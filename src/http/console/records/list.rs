@@ -22,7 +22,7 @@ use crate::security::Operation;
 use crate::types::Offset;
 use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 /// The options of “Show”, by their value in the form.
@@ -94,7 +94,7 @@ pub(super) fn respond(request: &PageRequest, topic: &str) -> Result<Response, Ht
     Ok((status(request), response?).into_response())
 }
 
-fn search_form(request: &PageRequest, topic: &str, partitions: usize) -> Markup {
+fn search_form(request: &PageRequest, topic: &str, partitions: usize) -> Html {
     let form = Form::new(request, "search");
     let query = &request.address.query;
     let field = |name, label| form.field(name, label).value(query.get(name));
@@ -146,7 +146,7 @@ fn offered_columns(search: &Search) -> Vec<String> {
 }
 
 /// Links that add and remove columns, downloads, and the form that copies the matching records.
-fn actions(request: &PageRequest, topic: &str, search: &Search) -> Markup {
+fn actions(request: &PageRequest, topic: &str, search: &Search) -> Html {
     let address = &request.address;
     let chosen = columns::names(request.param("columns"));
     let toggled = |name: &str| {
@@ -183,7 +183,7 @@ fn actions(request: &PageRequest, topic: &str, search: &Search) -> Markup {
     }
 }
 
-fn results(address: &Address, search: &Search, slot: &SearchSlot) -> Markup {
+fn results(address: &Address, search: &Search, slot: &SearchSlot) -> Html {
     let has_content = !search.presenter.hides_records;
     html! {
         div.results {
@@ -204,7 +204,7 @@ fn results(address: &Address, search: &Search, slot: &SearchSlot) -> Markup {
     }
 }
 
-fn render_event(event: &SearchEvent, (topic, has_content): (&str, bool), address: &Address, found: usize) -> Markup {
+fn render_event(event: &SearchEvent, (topic, has_content): (&str, bool), address: &Address, found: usize) -> Html {
     let searched = |progress: &SearchProgress| {
         let left = if progress.left > 0 { format!(", about {} left", count(progress.left)) } else { String::new() };
         format!("{} ({}) searched{left}", counted(progress.records, "record"), bytes(progress.bytes))
@@ -232,7 +232,7 @@ fn render_event(event: &SearchEvent, (topic, has_content): (&str, bool), address
     }
 }
 
-fn row(record: &Record, topic: &str, has_content: bool) -> Markup {
+fn row(record: &Record, topic: &str, has_content: bool) -> Html {
     html! {
         tr.record {
             td.value { details { summary { (record.outcome_badge()) (record.failure_badge()) (record.schema_badge()) (record.value_line()) } (record.render_content()) } }

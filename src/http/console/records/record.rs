@@ -14,7 +14,7 @@ use crate::types::TimestampMs;
 use crate::wire::dead_letter_headers;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Map, Value};
 
 /// Headers that are kept when many records are listed.
@@ -219,7 +219,7 @@ impl Record {
     }
 
     /// A label for a record that `read_committed` consumers do not get.
-    pub(super) fn outcome_badge(&self) -> Markup {
+    pub(super) fn outcome_badge(&self) -> Html {
         match self.outcome {
             Some(outcome @ (Outcome::Aborted | Outcome::Pending)) => {
                 html! { (badge(Tone::Warning, outcome.name())) " " }
@@ -229,12 +229,12 @@ impl Record {
     }
 
     /// A label with the reason, if the record is a dead letter.
-    pub(super) fn failure_badge(&self) -> Markup {
+    pub(super) fn failure_badge(&self) -> Html {
         html! { @if let Some(reason) = self.failure() { (badge(Tone::Warning, &line(reason, 60))) " " } }
     }
 
     /// A label for a record that consumers with the topic's schemas cannot read.
-    pub(super) fn schema_badge(&self) -> Markup {
+    pub(super) fn schema_badge(&self) -> Html {
         match self.lacks_schema {
             [_, true] => html! { (badge(Tone::Warning, "no schema")) " " },
             [true, false] => html! { (badge(Tone::Warning, "key without a schema")) " " },
@@ -248,12 +248,12 @@ impl Record {
     }
 
     /// The beginning of the key on one line.
-    pub(super) fn key_line(&self) -> Markup {
+    pub(super) fn key_line(&self) -> Html {
         one_line(self.content.as_ref().and_then(|content| content.key.as_deref()), self.key_encoding.as_ref(), "–")
     }
 
     /// The beginning of the value on one line.
-    pub(super) fn value_line(&self) -> Markup {
+    pub(super) fn value_line(&self) -> Html {
         match &self.content {
             Some(RecordContent { key: None, value: None, .. }) if self.failure().is_some() => {
                 one_line(None, None, "no content")
@@ -264,7 +264,7 @@ impl Record {
     }
 
     /// The value, the key and the headers.
-    pub(super) fn render_content(&self) -> Markup {
+    pub(super) fn render_content(&self) -> Html {
         let Some(content) = &self.content else {
             return html! { p.note { "Keys and values are hidden (records = false under [admin])." } };
         };
@@ -287,7 +287,7 @@ impl Record {
     }
 }
 
-fn one_line(field: Option<&[u8]>, encoding: Option<&Encoding>, absent: &str) -> Markup {
+fn one_line(field: Option<&[u8]>, encoding: Option<&Encoding>, absent: &str) -> Html {
     if let Some(meaning) = field.and_then(guess) {
         return html! { (meaning) @if let Some(encoding) = encoding { span.note { " or " (encoding.label()) } } };
     }
@@ -301,7 +301,7 @@ fn one_line(field: Option<&[u8]>, encoding: Option<&Encoding>, absent: &str) -> 
     }
 }
 
-fn part(name: &str, field: Option<&[u8]>, encoding: Option<&Encoding>, absent: &str) -> Markup {
+fn part(name: &str, field: Option<&[u8]>, encoding: Option<&Encoding>, absent: &str) -> Html {
     let formatted = field.map(|bytes| match encoding {
         Some(encoding) if !encoding.is_decoded() => FormattedBytes::binary(bytes),
         Some(_) | None => formatted(bytes),

@@ -31,7 +31,7 @@ use crate::tools::redrive::{
 use axum::extract::Path;
 use axum::response::Response;
 use kafka_protocol::messages::FindCoordinatorRequest;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -221,7 +221,7 @@ impl Page for Preview {
         topics::head(request, &self.topic, "Redrive")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         const COLUMNS: [Column; 4] =
             [Column::text("Dead letter"), Column::text("Value"), Column::text("Reason"), Column::text("Destination")];
         let select = Form::new(request, "select");

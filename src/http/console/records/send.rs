@@ -26,7 +26,7 @@ use axum::extract::Path;
 use axum::response::Response;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 /// Records larger than this cannot be edited in a form.
@@ -189,7 +189,7 @@ impl Page for Draft {
         topics::head(request, &self.topic, "Send a record")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         let form = Form::new(request, "send");
         let tick = |is_ticked| if is_ticked { "1" } else { "" };
         let schema = self.schema.map(|id| id.to_string()).or_else(|| self.subject.clone()).unwrap_or_default();

@@ -16,7 +16,7 @@ use crate::types::Offset;
 use axum::extract::Path;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::{Serialize, Serializer};
 use std::ops::Range;
 
@@ -60,7 +60,7 @@ impl Page for RecordPage {
         topics::head(request, &self.topic, "Records")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         let (topic, Record { partition, offset, .. }) = (&self.topic, &self.record);
         let address = |offset: i64| format!("topics/{topic}/{partition}/{offset}");
         html! {

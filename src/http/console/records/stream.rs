@@ -17,20 +17,21 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::poll_fn;
-use maud::{Markup, PreEscaped};
+use maud::Html;
 use std::io;
 use tokio::sync::mpsc;
 
 /// Chunks of a response that are buffered for a slow browser.
 const CHUNKS_MAX: usize = 16;
 /// Marks the place in a page where the results are streamed.
-pub(super) const RESULTS: PreEscaped<&str> = PreEscaped("<!--results-->");
+pub(super) const RESULTS: Html = Html::from_already_escaped_const(RESULTS_MARK);
+const RESULTS_MARK: &str = "<!--results-->";
 pub(super) const HTML: &str = "text/html; charset=utf-8";
 
 /// The parts of a page before and after [`RESULTS`].
-pub(super) fn split_page(request: &PageRequest, head: &Head, content: &Markup) -> (String, String) {
+pub(super) fn split_page(request: &PageRequest, head: &Head, content: &Html) -> (String, String) {
     let page = whole(request, head, content).into_string();
-    let (before, after) = page.split_once(RESULTS.0).expect("the content contains the marker");
+    let (before, after) = page.split_once(RESULTS_MARK).expect("the content contains the marker");
     (before.to_owned(), after.to_owned())
 }
 

@@ -4,7 +4,7 @@ use crate::console::address::Address;
 use crate::console::request::PageRequest;
 use crate::registry::InProcess;
 use crate::tools::schema::{self, Part, Registry, Tag, Tagged, ask_briefly};
-use maud::{Markup, html};
+use maud::{Html, html};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -68,7 +68,7 @@ impl Subjects {
 }
 
 impl SubjectVersion {
-    pub(super) fn render(&self) -> Markup {
+    pub(super) fn render(&self) -> Html {
         let text = html! { (self.subject) ", version " (self.version) };
         let address = Address::new("schemas").with("subject", &self.subject).with("version", &self.version.to_string());
         html! { @if self.has_page { a href=(address) { (text) } } @else { span.note { (text) } } }

@@ -8,7 +8,7 @@ use crate::console::html::layout::{Precision, moment};
 use crate::console::html::text::{counted, duration, iso_time, time};
 use crate::console::partition::AnyPartition;
 use crate::types::{Offset, TimestampMs};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::time::{Duration, Instant};
@@ -106,7 +106,7 @@ impl Timeline {
     }
 
     /// The chart. Each bar links to the records from its time on; that of `current` is marked.
-    pub(super) fn render(&self, address: &Address, current: Option<TimestampMs>) -> Markup {
+    pub(super) fn render(&self, address: &Address, current: Option<TimestampMs>) -> Html {
         let top = Unit::Records.scale(self.counts.iter().copied().max().unwrap_or(0) as f64);
         // A few bars stay narrow.
         let width = self.counts.len().max(20);

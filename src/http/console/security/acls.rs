@@ -18,7 +18,7 @@ use crate::security::{CLUSTER_NAME, Resource, acl_creation, applicable_acl, unma
 use axum::response::Response;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -80,7 +80,7 @@ impl Page for Acls {
         head(request, "ACLs")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         const COLUMNS: [Column; 6] = [
             Column::text("Principal"),
             Column::text("Permission"),
@@ -120,7 +120,7 @@ impl Page for Acls {
     }
 }
 
-fn create_form(request: &PageRequest) -> Markup {
+fn create_form(request: &PageRequest) -> Html {
     fn options<T: Debug + Copy>(values: &[T]) -> impl Iterator<Item = (String, String)> {
         values.iter().map(|value| (word(value), word(value)))
     }
@@ -138,7 +138,7 @@ fn create_form(request: &PageRequest) -> Markup {
     form.panel("Add ACL", form.post("acls", fields))
 }
 
-fn delete_form(request: &PageRequest, acl: &Acl) -> Markup {
+fn delete_form(request: &PageRequest, acl: &Acl) -> Html {
     // The ACL is sent as JSON, because browsers change line breaks in fields.
     let json = serde_json::to_string(acl).expect("an ACL can be written as JSON");
     Form::new(request, &json).confirm(

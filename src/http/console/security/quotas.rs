@@ -19,7 +19,7 @@ use axum::response::Response;
 use bytesize::ByteSize;
 use kafka_protocol::messages::AlterClientQuotasRequest;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -82,7 +82,7 @@ impl Page for Quotas {
         head(request, "Quotas")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         const COLUMNS: [Column; 4] =
             [Column::text("Applies to"), Column::text("Quota"), Column::number("Limit"), Column::text("Action")];
         let (may_change, (rows, links)) =

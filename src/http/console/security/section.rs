@@ -4,7 +4,7 @@ use crate::console::html::layout::{Head, Section};
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) fn head(request: &PageRequest, current: &'static str) -> Head {
     let tabs = [
@@ -41,7 +41,7 @@ pub(super) fn may_change(request: &PageRequest, operation: Operation) -> bool {
 }
 
 /// Explains why a console that allows changes offers none on this page.
-pub(super) fn error(request: &PageRequest, operation: Operation) -> Markup {
+pub(super) fn error(request: &PageRequest, operation: Operation) -> Html {
     let error = authorize_change(request, operation).err().filter(|_| request.services().config.admin.may_write);
     html! { @if let Some(error) = error { p.note { (error.message) } } }
 }

@@ -21,7 +21,7 @@ use kafka_protocol::messages::AlterUserScramCredentialsRequest;
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::collections::HashMap;
 
@@ -78,7 +78,7 @@ impl Page for Users {
         head(request, "Users")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         const COLUMNS: [Column; 5] = [
             Column::text("User"),
             Column::text("Mechanisms"),

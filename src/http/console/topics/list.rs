@@ -11,7 +11,7 @@ use crate::console::request::PageRequest;
 use crate::error::HttpError;
 use crate::metadata::Topic;
 use crate::security::Resource;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 const COLUMNS: [Column; 8] = [
@@ -67,7 +67,7 @@ impl Page for Topics {
         Head::new(Section::Topics, "Topics")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         let address = &request.address;
         let may_write = request.services().config.admin.may_write;
         let (rows, links) = paged(address, &self.topics);
@@ -91,7 +91,7 @@ impl Page for Topics {
     }
 }
 
-fn create_form(request: &PageRequest) -> Markup {
+fn create_form(request: &PageRequest) -> Html {
     let form = Form::new(request, "create");
     let fields = html! {
         (form.field("name", "Name").class("wide").required().text())

@@ -11,7 +11,7 @@ use crate::console::request::PageRequest;
 use crate::metadata::Topic;
 use crate::partition::HostedTopics;
 use crate::types::{BrokerId, PartitionIndex, TopicPartition};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::collections::HashMap;
 
@@ -139,7 +139,7 @@ impl TopicRow {
         if is_partial && rate == 0.0 { "–".into() } else { at_least(unit.format(rate.into()), is_partial) }
     }
 
-    pub(super) fn render(&self) -> Markup {
+    pub(super) fn render(&self) -> Html {
         let rate = |unit: Unit, rate: f32| html! { td.number.note[rate == 0.0] { (self.rate(unit, rate)) } };
         let partitions = |tone: Tone, number: usize, state: &str| {
             html! { @if number > 0 { " " (badge(tone, &format!("{} {state}", count(number)))) } }

@@ -13,7 +13,7 @@ use crate::console::settings::{COLUMNS, Setting, SettingSource};
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::types::is_internal;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 /// The settings that people change most often. They come first.
@@ -52,7 +52,7 @@ impl Page for TopicSettings {
         head(request, &self.topic, "Settings")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         let has_effect = |setting: &&Setting| {
             let disposition = definition(setting).map(|known| known.disposition);
             setting.source == SettingSource::Own
@@ -85,7 +85,7 @@ impl TopicSettings {
         format!("topics/{}/change", self.topic)
     }
 
-    fn change_forms(&self, request: &PageRequest) -> Markup {
+    fn change_forms(&self, request: &PageRequest) -> Html {
         if is_internal(&self.topic) {
             return html! {};
         }

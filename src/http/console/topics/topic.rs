@@ -17,7 +17,7 @@ use crate::history::TopicRates;
 use crate::metadata::Topic;
 use crate::security::{Operation, Resource};
 use crate::types::TimestampMs;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -123,7 +123,7 @@ impl Page for TopicPage {
         head(request, &self.topic.name, "Overview")
     }
 
-    fn render(&self, request: &PageRequest) -> Markup {
+    fn render(&self, request: &PageRequest) -> Html {
         html! {
             (live("figures", html! {
                 dl.tiles {
@@ -152,7 +152,7 @@ impl Page for TopicPage {
     }
 }
 
-fn render_clients(clients: &[TopicClient]) -> Markup {
+fn render_clients(clients: &[TopicClient]) -> Html {
     const COLUMNS: [Column; 5] = [
         Column::text("Client ID"),
         Column::text("Role"),
@@ -176,7 +176,7 @@ fn render_clients(clients: &[TopicClient]) -> Markup {
     }
 }
 
-fn render_producers(producers: &[TopicProducer]) -> Markup {
+fn render_producers(producers: &[TopicProducer]) -> Html {
     const COLUMNS: [Column; 5] = [
         Column::text("Client ID"),
         Column::text("User"),
@@ -201,7 +201,7 @@ fn render_producers(producers: &[TopicProducer]) -> Markup {
 }
 
 impl TopicPage {
-    fn render_partitions(&self, request: &PageRequest) -> Markup {
+    fn render_partitions(&self, request: &PageRequest) -> Html {
         const COLUMNS: [Column; 7] = [
             Column::text("Partition"),
             Column::text("State"),

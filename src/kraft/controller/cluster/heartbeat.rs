@@ -27,9 +27,6 @@ use kafka_protocol::messages::BrokerHeartbeatRequest;
 use std::collections::HashSet;
 use uuid::Uuid;
 
-/// The tagged field of version 2 with the cordoned directories (KIP-1066), which `kafka-protocol` does not know.
-const CORDONED_LOG_DIRS: i32 = 1;
-
 /// The state of a broker after a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BrokerState {
@@ -103,10 +100,13 @@ pub(super) fn decide(
         leave_isrs(&mut changes, broker.id, IsrExit::from_fields(&request.unknown_tagged_fields));
     }
     remove_offline_directories(&mut changes, broker, &request.offline_log_dirs);
-    if let Some(cordoned) = cordoned_directories(request) {
-        let is_known = broker.cordoned_log_dirs.as_ref().is_some_and(|known| is_same_set(known, &cordoned));
+    if let Some(cordoned) = &request.cordoned_log_dirs {
+        let is_known = broker.cordoned_log_dirs.as_ref().is_some_and(|known| is_same_set(known, cordoned));
         if !is_known && image.metadata_version() >= METADATA_VERSION_4_3 {
-            changes.push(BrokerRegistrationChangeRecord { cordoned_log_dirs: Some(cordoned), ..change_of(broker) });
+            changes.push(BrokerRegistrationChangeRecord {
+                cordoned_log_dirs: Some(cordoned.clone()),
+                ..change_of(broker)
+            });
         }
     }
     let begins_shutdown = state != current && state == BrokerState::InControlledShutdown;
@@ -180,16 +180,6 @@ fn remove_offline_directories(changes: &mut Changes<'_>, broker: &Broker, offlin
     if !remaining.is_empty() {
         changes.push(BrokerRegistrationChangeRecord { log_dirs: remaining, ..change_of(broker) });
     }
-}
-
-/// The cordoned directories in a request; `None` if it does not name them.
-fn cordoned_directories(request: &BrokerHeartbeatRequest) -> Option<Vec<Uuid>> {
-    let field = request.unknown_tagged_fields.get(&CORDONED_LOG_DIRS)?;
-    // A compact array begins with its length plus 1. A broker has far fewer than 127 directories, so that one byte is enough.
-    let (length, ids) = field.split_first()?;
-    let (ids, rest) = ids.as_chunks::<16>();
-    (rest.is_empty() && usize::from(*length) == ids.len() + 1)
-        .then(|| ids.iter().copied().map(Uuid::from_bytes).collect())
 }
 
 fn is_same_set(one: &[Uuid], other: &[Uuid]) -> bool {

@@ -37,7 +37,6 @@ use crate::runtime::logging::info;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TimestampMs};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::{ACCEPTED_LOGS_TAG, BACKUP_TAG, CLOCKS_TAG, COPIES_TAG, REPLICA_LOGS_TAG, json};
-use crate::wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 use crate::wire::replica_logs::ReplicaLog;
 use best_replica::ReportedLogs;
 use bytes::Bytes;
@@ -51,7 +50,7 @@ use kafka_protocol::messages::{
     AssignReplicasToDirsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest,
     BrokerRegistrationResponse, ControllerRegistrationRequest, ControllerRegistrationResponse, ElectLeadersRequest,
     ElectLeadersResponse, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
-    UnregisterBrokerRequest, UnregisterBrokerResponse,
+    UnregisterBrokerRequest, UnregisterBrokerResponse, UnregisterControllerRequest, UnregisterControllerResponse,
 };
 use parking_lot::Mutex;
 use request_error::RequestError;

@@ -22,7 +22,6 @@ use crate::metadata::{
 };
 use crate::types::{BrokerEpoch, BrokerId, PartitionIndex};
 use crate::wire::ErrorCode;
-use crate::wire::error::CONTROLLER_ID_NOT_REGISTERED;
 use crate::wire::extensions::RETAINED_RECORDS_TAG;
 use crate::wire::replica_logs::RetainedRecords;
 use kafka_protocol::messages::{BrokerRegistrationRequest, ControllerRegistrationRequest};
@@ -268,7 +267,7 @@ pub(super) fn decide_controller_removal(
             "The current MetadataVersion is too old to support controller unregistration.".into(),
         )
     } else if !image.controllers.contains_key(&id) {
-        (CONTROLLER_ID_NOT_REGISTERED, format!("Controller ID {id} is not currently registered."))
+        (ErrorCode::ControllerIdNotRegistered, format!("Controller ID {id} is not currently registered."))
     } else {
         return Ok((vec![UnregisterControllerRecord { controller_id: id }.into()], ()));
     };

@@ -54,7 +54,7 @@ impl Examinations {
 
 async fn examine(client_id: String, address: String, settings: Option<Settings>, latest: Latest) {
     let mut previous = Probe::Unknown;
-    for attempt in 0.. {
+    for attempt in 0..u32::MAX {
         let probed = probe(&client_id, &address, EXAMINATION_TIMEOUT).await;
         let finding = match (probed, &settings) {
             (Probe::Refused, _) => (previous == Probe::Refused).then_some(Finding::Refuses),

@@ -103,7 +103,7 @@ impl Random {
     }
 
     fn append(&mut self, node: &Node, vote: Vote, last: LogId, topic_number: u128) -> (Request, Vec<u8>) {
-        let previous = Some(self.position(last, vote)).filter(|_| !self.one_in(8));
+        let previous = (!self.one_in(8)).then_some(self.position(last, vote));
         let (mut entries, mut end) = (Vec::new(), previous);
         for _ in 0..self.below(3) {
             let payload = match self.below(3) {

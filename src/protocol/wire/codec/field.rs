@@ -51,7 +51,7 @@ impl Reader<'_> {
     }
 
     fn elements<As, T: Field<As>>(&mut self, count: usize) -> Result<Vec<T>, DecodeError> {
-        let mut elements = Vec::with_capacity(self.capacity(count));
+        let mut elements = Vec::new();
         for _ in 0..count {
             elements.push(T::read(self)?);
         }
@@ -192,7 +192,7 @@ impl Field for Bytes {
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let length = reader.length("bytes")?;
         let bytes = reader.take(length, "bytes")?;
-        Ok(reader.share(bytes))
+        Ok(Bytes::copy_from_slice(bytes))
     }
 
     fn write(&self, writer: &mut Writer<'_, impl BufMut>) {
@@ -203,7 +203,7 @@ impl Field for Bytes {
 
 impl Nullable for Bytes {
     fn read_nullable(reader: &mut Reader<'_>) -> Result<Option<Self>, DecodeError> {
-        Ok(reader.nullable_bytes("bytes")?.map(|bytes| reader.share(bytes)))
+        Ok(reader.nullable_bytes("bytes")?.map(Bytes::copy_from_slice))
     }
 
     fn write_nullable(value: Option<&Self>, writer: &mut Writer<'_, impl BufMut>) {
@@ -336,7 +336,7 @@ impl Field<RawTags> for BTreeMap<i32, Bytes> {
         // Collecting them would need an additional list, which the guard has not accounted for.
         for _ in 0..reader.tagged_field_count("a struct")? {
             let (tag, content) = reader.tagged_field("a struct")?;
-            fields.insert(tag.cast_signed(), reader.share(content.rest()));
+            fields.insert(tag.cast_signed(), Bytes::copy_from_slice(content.rest()));
         }
         Ok(fields)
     }

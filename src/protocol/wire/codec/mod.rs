@@ -43,7 +43,7 @@ impl Format {
 
 /// How a [`Reader`] treats unusual input. Data that a released version could read must stay readable.
 ///
-/// | input | `Request` | `Message`, `Metadata` | `Coordinator` |
+/// | input | `Request` | `Metadata` | `Coordinator` |
 /// |---|---|---|---|
 /// | a string above 32,767 bytes | error | accepted | accepted |
 /// | a length below −1 | error | error | null |
@@ -53,9 +53,6 @@ impl Format {
 pub enum Dialect {
     /// A request that nothing has checked yet.
     Request,
-    /// A response, or a request that the guard has checked. Only here does an array reserve memory before its elements are read: for at
-    /// most as many as there are bytes left.
-    Message,
     /// A record of the metadata log.
     Metadata,
     /// A record of an internal topic, or the subscription or assignment of a classic consumer.

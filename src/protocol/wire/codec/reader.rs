@@ -5,7 +5,6 @@
 use super::{Dialect, Format};
 use crate::types::TopicId;
 use crate::wire::Malformed;
-use bytes::Bytes;
 use uuid::Uuid;
 
 /// Reads a message field by field. The parameter `what` is the name of the field in error messages.
@@ -15,8 +14,6 @@ pub struct Reader<'a> {
     at: usize,
     format: Format,
     dialect: Dialect,
-    /// The buffer that contains `bytes`, if fields may share it.
-    buffer: Option<&'a Bytes>,
 }
 
 impl<'a> Reader<'a> {
@@ -26,12 +23,7 @@ impl<'a> Reader<'a> {
     }
 
     pub fn with_dialect(bytes: &'a [u8], format: Format, dialect: Dialect) -> Reader<'a> {
-        Reader { bytes, at: 0, format, dialect, buffer: None }
-    }
-
-    /// A reader for a message whose strings and bytes share `buffer`.
-    pub(crate) fn for_message(buffer: &'a Bytes, format: Format) -> Reader<'a> {
-        Reader { buffer: Some(buffer), ..Reader::with_dialect(buffer, format, Dialect::Message) }
+        Reader { bytes, at: 0, format, dialect }
     }
 
     pub fn version(&self) -> i16 {
@@ -92,14 +84,6 @@ impl<'a> Reader<'a> {
         Ok(taken.try_into().expect("take returns as many bytes as asked"))
     }
 
-    /// Converts bytes that this reader has returned. Copies them unless the buffer is shared.
-    pub fn share(&self, bytes: &[u8]) -> Bytes {
-        match self.buffer {
-            Some(buffer) => buffer.slice_ref(bytes),
-            None => Bytes::copy_from_slice(bytes),
-        }
-    }
-
     pub fn int8(&mut self, what: &'static str) -> Result<i8, Malformed> {
         self.take_array(what).map(i8::from_be_bytes)
     }
@@ -146,7 +130,7 @@ impl<'a> Reader<'a> {
         }
         let [last] = self.take_array(what)?;
         match (last, self.dialect) {
-            (..0x10, _) | (..0x80, Dialect::Message | Dialect::Metadata) => Ok(value | (u32::from(last) << 28)),
+            (..0x10, _) | (..0x80, Dialect::Metadata) => Ok(value | (u32::from(last) << 28)),
             (..0x80, Dialect::Coordinator) => Ok(u32::MAX),
             (0x80.., _) | (_, Dialect::Request) => Err(self.malformed("a varint exceeds 32 bits").within(what)),
         }
@@ -195,11 +179,6 @@ impl<'a> Reader<'a> {
             return Err(self.invalid_length(what));
         }
         Ok(count)
-    }
-
-    /// For how many of `count` elements an array may reserve memory before they are read.
-    pub(super) fn capacity(&self, count: usize) -> usize {
-        if self.dialect == Dialect::Message { count.min(self.remaining()) } else { 0 }
     }
 
     #[inline(always)]

@@ -45,9 +45,9 @@ fn a_tagged_field_ends_where_its_length_says() {
     assert_eq!(seen, [(0, 7), (5, 8), (0, 7)]);
 }
 
-const DIALECTS: [Dialect; 4] = [Dialect::Request, Dialect::Message, Dialect::Metadata, Dialect::Coordinator];
+const DIALECTS: [Dialect; 3] = [Dialect::Request, Dialect::Metadata, Dialect::Coordinator];
 
-fn read_in_each_dialect<T: Field>(bytes: &[u8], format: Format) -> [Option<T>; 4] {
+fn read_in_each_dialect<T: Field>(bytes: &[u8], format: Format) -> [Option<T>; 3] {
     DIALECTS.map(|dialect| Reader::with_dialect(bytes, format, dialect).read().ok())
 }
 
@@ -56,15 +56,15 @@ fn dialects_differ_in_long_strings_negative_lengths_null_and_long_varints() {
     let mut long = Vec::new();
     Writer::new(&mut long, Format::FLEXIBLE).write(&"x".repeat(40_000));
     let lengths = read_in_each_dialect::<String>(&long, Format::FLEXIBLE).map(|read| read.map(|string| string.len()));
-    assert_eq!(lengths, [None, Some(40_000), Some(40_000), Some(40_000)]);
+    assert_eq!(lengths, [None, Some(40_000), Some(40_000)]);
 
-    assert_eq!(read_in_each_dialect::<Option<String>>(&[0xff, 0xfe], Format::CLASSIC), [None, None, None, Some(None)]);
-    assert_eq!(read_in_each_dialect::<Vec<i32>>(&[0], Format::FLEXIBLE), [None, None, None, Some(Vec::new())]);
+    assert_eq!(read_in_each_dialect::<Option<String>>(&[0xff, 0xfe], Format::CLASSIC), [None, None, Some(None)]);
+    assert_eq!(read_in_each_dialect::<Vec<i32>>(&[0], Format::FLEXIBLE), [None, None, Some(Vec::new())]);
 
     let varint = |dialect| {
         Reader::with_dialect(&[0x81, 0x80, 0x80, 0x80, 0x10], Format::FLEXIBLE, dialect).unsigned_varint("v").ok()
     };
-    assert_eq!(DIALECTS.map(varint), [None, Some(1), Some(1), Some(u32::MAX)]);
+    assert_eq!(DIALECTS.map(varint), [None, Some(1), Some(u32::MAX)]);
 }
 
 #[test]

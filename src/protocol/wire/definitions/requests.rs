@@ -1578,7 +1578,7 @@ pub(super) const REQUESTS: &[Definition] = &[
 #[cfg(test)]
 pub(in crate::wire) fn struct_sizes(key: i16) -> Vec<usize> {
     macro_rules! sizes {
-        ($module:ident: $($name:ident),*) => { vec![$(size_of::<crate::wire::messages::$module::$name>()),*] };
+        ($module:ident: $($name:ident),*) => { vec![$(size_of::<kafka_protocol::messages::$module::$name>()),*] };
     }
     match key {
         0 => sizes!(produce_request: TopicProduceData, PartitionProduceData),

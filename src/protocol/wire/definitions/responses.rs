@@ -2,7 +2,7 @@
 //!
 //! Written by `tests/message_definitions.py` from the definitions of Apache Kafka 4.4.0. Do not edit.
 
-use crate::wire::messages;
+use kafka_protocol::messages;
 
 responses! {
     ProduceResponse throttled { responses[partition_responses[error_code]] }

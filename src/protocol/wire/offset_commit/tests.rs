@@ -2,11 +2,11 @@
 
 use super::*;
 use crate::types::TopicId;
-use crate::wire::messages::{
+use bytes::{Buf, Bytes};
+use kafka_protocol::messages::{
     GroupId, OffsetCommitRequest, OffsetCommitResponse, TopicName,
     offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
 };
-use bytes::{Buf, Bytes};
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use proptest::collection::vec;
 use proptest::option;

@@ -17,10 +17,9 @@
 use crate::api::{Call, NodeContext, Software};
 use crate::metadata::{ClusterImage, Feature, KRAFT_VERSION};
 use crate::wire::api::{NodeRole, TELEMETRY_APIS};
-use crate::wire::messages::ApiVersionsRequest;
 use crate::wire::{ErrorCode, api_versions};
-use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, SupportedFeatureKey};
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::StrBytes;
 
 pub(crate) fn handle(context: &NodeContext, call: &Call<'_>, request: ApiVersionsRequest) -> ApiVersionsResponse {

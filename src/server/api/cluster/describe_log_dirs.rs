@@ -22,11 +22,11 @@ use crate::api::{Call, Services};
 use crate::partition::{HostedTopic, Partition};
 use crate::security::{Operation, Resource};
 use crate::types::PartitionIndex;
-use crate::wire::messages::{
+use crate::wire::{ErrorCode, failed_links, refused_leads};
+use kafka_protocol::messages::{
     DescribeLogDirsRequest, DescribeLogDirsResponse,
     describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic},
 };
-use crate::wire::{ErrorCode, failed_links, refused_leads};
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

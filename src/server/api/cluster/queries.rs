@@ -14,8 +14,8 @@ use crate::wire::ErrorCode;
 use crate::wire::extensions::{
     APPLICATIONS_TAG, MIRROR_TAG, RECOVERY_TAG, REGISTRY_TAG, REPORT_TAG, SCHEMA_APPEND_TAG, TIER_TAG, json,
 };
-use crate::wire::messages::DescribeLogDirsResponse;
 use bytes::Bytes;
+use kafka_protocol::messages::DescribeLogDirsResponse;
 use klamm_services::health::shares;
 use klamm_services::recovery::query as recovery;
 use std::collections::BTreeMap;

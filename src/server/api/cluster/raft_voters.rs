@@ -13,7 +13,7 @@ use crate::security::{Operation, Resource};
 use crate::types::BrokerId;
 use crate::wire::ErrorCode;
 use crate::wire::extensions::SUCCESSORS_TAG;
-use crate::wire::messages::{
+use kafka_protocol::messages::{
     AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
 };
 use kafka_protocol::protocol::StrBytes;

@@ -7,7 +7,7 @@
 use crate::api::errors::cluster_error_message;
 use crate::api::{Call, NodeContext, authorized_controller};
 use crate::security::Operation;
-use crate::wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
+use kafka_protocol::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 
 pub(crate) async fn handle(
     context: &NodeContext,

@@ -13,7 +13,9 @@ use crate::api::{Call, Services};
 use crate::security::{Operation, Resource};
 use crate::types::GroupId;
 use crate::wire::error::code_of;
-use crate::wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse, delete_groups_response::DeletableGroupResult};
+use kafka_protocol::messages::{
+    DeleteGroupsRequest, DeleteGroupsResponse, delete_groups_response::DeletableGroupResult,
+};
 use std::collections::HashSet;
 
 pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: DeleteGroupsRequest) -> DeleteGroupsResponse {

@@ -21,12 +21,13 @@ use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, LeaderEpoch, MemberEpoch, MemberId, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
-use crate::wire::messages::{OffsetFetchRequest, offset_fetch_request::OffsetFetchRequestTopics};
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic,
     OffsetFetchResponseTopics,
 };
-use kafka_protocol::messages::{OffsetFetchResponse, TopicName as WireName};
+use kafka_protocol::messages::{
+    OffsetFetchRequest, OffsetFetchResponse, TopicName as WireName, offset_fetch_request::OffsetFetchRequestTopics,
+};
 use std::collections::{BTreeMap, HashMap};
 
 const VERSION_SEVERAL_GROUPS: i16 = 8;

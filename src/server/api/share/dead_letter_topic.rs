@@ -4,8 +4,8 @@
 use crate::api::Services;
 use crate::client::{Destination, text};
 use crate::config::DEAD_LETTER_TOPIC;
-use crate::wire::messages::DescribeShareGroupOffsetsRequest;
-use crate::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use kafka_protocol::messages::DescribeShareGroupOffsetsRequest;
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 
 /// Checks a new value of a group's setting. Accepts it if the group's coordinator is unavailable; the leader then holds failed records.
 ///

@@ -18,13 +18,13 @@ use crate::security::{Operation, Resource};
 use crate::types::{GroupId, LeaderEpoch, PartitionIndex};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::SHARE_STATUS_TAG;
-use crate::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestTopic as WantedTopic;
-use crate::wire::messages::describe_share_group_offsets_response::{
+use crate::wire::share_status::ShareStatus;
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestTopic as WantedTopic;
+use kafka_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponseGroup as Group, DescribeShareGroupOffsetsResponsePartition as Partition,
     DescribeShareGroupOffsetsResponseTopic as Topic,
 };
-use crate::wire::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
-use crate::wire::share_status::ShareStatus;
+use kafka_protocol::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
 use std::collections::BTreeMap;
 
 const UNKNOWN: SharePosition = SharePosition { start: None, leader_epoch: LeaderEpoch(0), lag: None };

@@ -16,8 +16,10 @@ use crate::api::{Call, Services};
 use crate::share_partition::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId};
 use crate::types::{PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
-use crate::wire::messages::share_acknowledge_response::{NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse};
-use crate::wire::messages::{BrokerId, ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+use kafka_protocol::messages::share_acknowledge_response::{
+    NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse,
+};
+use kafka_protocol::messages::{BrokerId, ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 use std::collections::BTreeMap;
 
 pub(crate) async fn handle(

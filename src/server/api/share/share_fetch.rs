@@ -28,11 +28,11 @@ use crate::share_partition::{
 };
 use crate::types::{PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
-use crate::wire::messages::share_fetch_response::{
+use bytes::Bytes;
+use kafka_protocol::messages::share_fetch_response::{
     self as response, NodeEndpoint, PartitionData, ShareFetchableTopicResponse,
 };
-use crate::wire::messages::{BrokerId, ShareFetchRequest, ShareFetchResponse};
-use bytes::Bytes;
+use kafka_protocol::messages::{BrokerId, ShareFetchRequest, ShareFetchResponse};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -218,7 +218,7 @@ fn response(
             .with_error_message(message)
             .with_acknowledge_error_code(ack_code)
             .with_acknowledge_error_message(ack_message)
-            .with_records(if batches.len() == 1 { batches.remove(0) } else { Bytes::from(batches.concat()) })
+            .with_records(Some(if batches.len() == 1 { batches.remove(0) } else { Bytes::from(batches.concat()) }))
             .with_acquired_records(joined(ranges, batch_size));
         if let Some(leader) = other_leader(services, call, id, code, &mut leaders) {
             (data.current_leader.leader_id, data.current_leader.leader_epoch) = (leader.leader_id, leader.leader_epoch);

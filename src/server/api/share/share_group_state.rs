@@ -17,7 +17,8 @@ use crate::coordinator::share::{ShareCoordinator, ShareKey, ShareState, StateErr
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
-use crate::wire::messages::{
+use futures_util::future::join_all;
+use kafka_protocol::messages::{
     DeleteShareGroupStateRequest, DeleteShareGroupStateResponse, InitializeShareGroupStateRequest,
     InitializeShareGroupStateResponse, ReadShareGroupStateRequest, ReadShareGroupStateResponse,
     ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse, WriteShareGroupStateRequest,
@@ -25,7 +26,6 @@ use crate::wire::messages::{
     initialize_share_group_state_response as initialize, read_share_group_state_response as read,
     read_share_group_state_summary_response as summary, write_share_group_state_response as write,
 };
-use futures_util::future::join_all;
 use std::cmp::max_by_key;
 use std::collections::BTreeMap;
 
@@ -77,7 +77,7 @@ pub(crate) async fn initialize(
     call: &Call<'_>,
     request: InitializeShareGroupStateRequest,
 ) -> InitializeShareGroupStateResponse {
-    use crate::wire::messages::initialize_share_group_state_request::PartitionData;
+    use kafka_protocol::messages::initialize_share_group_state_request::PartitionData;
     fn merge(earlier: PartitionData, later: PartitionData) -> PartitionData {
         max_by_key(earlier, later, |data| data.state_epoch)
     }
@@ -101,7 +101,7 @@ pub(crate) async fn read(
     call: &Call<'_>,
     request: ReadShareGroupStateRequest,
 ) -> ReadShareGroupStateResponse {
-    use crate::wire::messages::read_share_group_state_request::PartitionData;
+    use kafka_protocol::messages::read_share_group_state_request::PartitionData;
     /// The read of the latest leader fences the others.
     fn merge(earlier: PartitionData, later: PartitionData) -> PartitionData {
         max_by_key(earlier, later, |data| data.leader_epoch)
@@ -134,7 +134,7 @@ pub(crate) async fn write(
     call: &Call<'_>,
     request: WriteShareGroupStateRequest,
 ) -> WriteShareGroupStateResponse {
-    use crate::wire::messages::write_share_group_state_request::PartitionData;
+    use kafka_protocol::messages::write_share_group_state_request::PartitionData;
     /// All ranges are stored, or none if any writer is fenced. With a success, Apache Kafka would also confirm the acknowledgements of the
     /// fenced writer, which the leader has not read.
     fn merge(mut all: PartitionData, next: PartitionData) -> PartitionData {
@@ -180,7 +180,7 @@ pub(crate) async fn delete(
     call: &Call<'_>,
     request: DeleteShareGroupStateRequest,
 ) -> DeleteShareGroupStateResponse {
-    use crate::wire::messages::delete_share_group_state_request::PartitionData;
+    use kafka_protocol::messages::delete_share_group_state_request::PartitionData;
     async fn one(
         states: &ShareCoordinator,
         key: &ShareKey,
@@ -197,7 +197,7 @@ pub(crate) async fn read_summary(
     call: &Call<'_>,
     request: ReadShareGroupStateSummaryRequest,
 ) -> ReadShareGroupStateSummaryResponse {
-    use crate::wire::messages::read_share_group_state_summary_request::PartitionData;
+    use kafka_protocol::messages::read_share_group_state_summary_request::PartitionData;
     async fn one(
         states: &ShareCoordinator,
         key: &ShareKey,

@@ -21,10 +21,10 @@ use crate::security::{Operation, Resource};
 use crate::types::{GroupId, PartitionIndex};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::STREAMS_OBSTACLE_TAG;
-use crate::wire::messages::streams_group_describe_response::{
+use kafka_protocol::messages::streams_group_describe_response::{
     self as response, Assignment, DescribedGroup, Endpoint, KeyValue, Member, TaskIds, TaskOffset, TopicInfo,
 };
-use crate::wire::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
+use kafka_protocol::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -62,7 +62,7 @@ fn describe(services: &Services, call: &Call<'_>, id: &str) -> Result<DescribedG
         return Err((ErrorCode::InvalidGroupId, None));
     }
     let refused = |DetailedGroupError { error, message }| {
-        (group_error(error), Some(message).filter(|_| error == GroupError::UnknownGroup))
+        (group_error(error), (error == GroupError::UnknownGroup).then_some(message))
     };
     let group = services.groups.describe_streams_group(&GroupId::from(id)).map_err(refused)?;
     if !group.topology.topics().all(|name| call.allows(Operation::Describe, Resource::Topic(name))) {

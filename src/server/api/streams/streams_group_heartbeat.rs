@@ -23,7 +23,7 @@ use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, MemberEpoch, MemberId, PartitionIndex, shortened};
 use crate::wire::ErrorCode;
-use crate::wire::messages::{
+use kafka_protocol::messages::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, TopicName, streams_group_heartbeat_request as request,
     streams_group_heartbeat_response as response,
 };

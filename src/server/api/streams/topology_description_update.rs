@@ -9,7 +9,7 @@ use super::is_served;
 use crate::api::{Call, Services};
 use crate::security::{Operation, Resource};
 use crate::wire::ErrorCode;
-use crate::wire::messages::{
+use kafka_protocol::messages::{
     StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
 };
 use kafka_protocol::protocol::StrBytes;

@@ -8,7 +8,7 @@ use crate::coordinator::{TASKS_MAX, Topology};
 use crate::security::{Operation, Resource};
 use crate::types::{MemberEpoch, TopicName, is_internal, shortened};
 use crate::wire::ErrorCode;
-use crate::wire::messages::StreamsGroupHeartbeatRequest;
+use kafka_protocol::messages::StreamsGroupHeartbeatRequest;
 use std::collections::BTreeSet;
 
 /// The rebalance timeout of a request that does not change it.

@@ -21,12 +21,12 @@ use crate::coordinator::{Commit, CommittedOffset, GroupError, Unavailable};
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, LeaderEpoch, OFFSETS_TOPIC, Offset, TimestampMs, TopicId, TopicPartition};
 use crate::wire::error::code_of;
-use crate::wire::messages::{
+use crate::wire::{ErrorCode, TopicRef};
+use kafka_protocol::messages::{
     TxnOffsetCommitRequest, TxnOffsetCommitResponse,
     txn_offset_commit_request::TxnOffsetCommitRequestPartition,
     txn_offset_commit_response::{TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic},
 };
-use crate::wire::{ErrorCode, TopicRef};
 
 const VERSION_ABORTABLE: i16 = 4;
 const VERSION_ADDS_PARTITION: i16 = 5;

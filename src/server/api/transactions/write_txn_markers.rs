@@ -20,13 +20,14 @@ use crate::security::{Operation, Resource};
 use crate::types::{OFFSETS_TOPIC, Offset, PartitionIndex, ProducerEpoch, ProducerId};
 use crate::wire::ErrorCode;
 use crate::wire::error::code_of;
-use crate::wire::messages::{WriteTxnMarkersRequest, write_txn_markers_request::WritableTxnMarkerTopic};
 use futures_util::future::join_all;
 use indexmap::IndexMap;
 use kafka_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
-use kafka_protocol::messages::{TopicName, WriteTxnMarkersResponse};
+use kafka_protocol::messages::{
+    TopicName, WriteTxnMarkersRequest, WriteTxnMarkersResponse, write_txn_markers_request::WritableTxnMarkerTopic,
+};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -35,7 +35,7 @@ impl SharePartition {
         let mut state = self.state.lock();
         let mut window = Window::new(start, stored.ranges, state.settings.clone(), self.cx.waiting_memory.clone());
         window.totals = state.totals;
-        (state.window, state.state_epoch) = (Some(window).filter(|_| !self.retired.is_cancelled()), stored.state_epoch);
+        (state.window, state.state_epoch) = ((!self.retired.is_cancelled()).then_some(window), stored.state_epoch);
         self.notify(&mut state);
         Ok(())
     }

@@ -149,8 +149,7 @@ fn assign(cluster: &mut Cluster, topic: &str, directory: Uuid) {
 fn cordoned_directories_are_stored_and_get_no_replicas() {
     let mut cluster = Cluster::new(2);
     cluster.apply((vec![FeatureLevelRecord { name: "metadata.version".into(), feature_level: 30 }.into()], ()));
-    let field: Vec<u8> = [&[2], directory(1).as_bytes().as_slice()].concat();
-    cluster.beat(1, |request| request.with_unknown_tagged_field(1, field.clone().into()));
+    cluster.beat(1, |request| request.with_cordoned_log_dirs(Some(vec![directory(1)])));
     assert_eq!(cluster.broker(1).cordoned_log_dirs, Some(vec![directory(1)]));
     let placed = crate::controller::placement::place(&cluster.image, 4, 1, 7).unwrap();
     assert!(placed.iter().all(|partition| *partition.replicas == [BrokerId(2)]));

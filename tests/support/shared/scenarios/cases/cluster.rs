@@ -3,10 +3,9 @@
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
-    ApiVersionsResponse, BrokerId, DescribeClusterRequest, DescribeQuorumRequest, UnregisterBrokerRequest,
-    UpdateFeaturesRequest,
+    AddRaftVoterRequest, ApiVersionsRequest, ApiVersionsResponse, BrokerId, DescribeClusterRequest,
+    DescribeQuorumRequest, RemoveRaftVoterRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
-use klamm::internal::wire::messages::{AddRaftVoterRequest, ApiVersionsRequest, RemoveRaftVoterRequest};
 
 use crate::scenarios::scenario::Run;
 use crate::support::requests::{metadata_request, text, topic_name};
@@ -137,7 +136,7 @@ pub fn unregister_broker(run: &mut Run) {
 
 pub fn unregister_controller(run: &mut Run) {
     for id in [7, -1, 1] {
-        let request = klamm::internal::wire::messages::UnregisterControllerRequest::default().with_controller_id(id);
+        let request = kafka_protocol::messages::UnregisterControllerRequest::default().with_controller_id(id);
         run.step(&format!("controller {id}"), &request);
     }
 }

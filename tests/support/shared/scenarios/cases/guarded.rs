@@ -19,8 +19,7 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use kafka_protocol::messages::*;
-use kafka_protocol::protocol::Request;
-use klamm::internal::wire::messages::{
+use kafka_protocol::messages::{
     DeleteGroupsRequest, DescribeLogDirsRequest, OffsetCommitRequest, OffsetFetchRequest, TxnOffsetCommitRequest,
     WriteTxnMarkersRequest,
     offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
@@ -28,6 +27,7 @@ use klamm::internal::wire::messages::{
     txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},
     write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic},
 };
+use kafka_protocol::protocol::Request;
 use std::fmt::Debug;
 
 use crate::scenarios::scenario::Run;
@@ -674,7 +674,7 @@ pub fn unregister_broker(run: &mut Run) {
 }
 
 pub fn unregister_controller(run: &mut Run) {
-    let request = klamm::internal::wire::messages::UnregisterControllerRequest::default().with_controller_id(7);
+    let request = kafka_protocol::messages::UnregisterControllerRequest::default().with_controller_id(7);
     on_cluster(run, operation::ALTER, &request);
 }
 
@@ -710,18 +710,14 @@ pub fn address_ranges(run: &mut Run) {
 }
 
 pub fn add_raft_voter(run: &mut Run) {
-    on_cluster(
-        run,
-        operation::ALTER,
-        &klamm::internal::wire::messages::AddRaftVoterRequest::default().with_cluster_id(None),
-    );
+    on_cluster(run, operation::ALTER, &kafka_protocol::messages::AddRaftVoterRequest::default().with_cluster_id(None));
 }
 
 pub fn remove_raft_voter(run: &mut Run) {
     on_cluster(
         run,
         operation::ALTER,
-        &klamm::internal::wire::messages::RemoveRaftVoterRequest::default().with_cluster_id(None),
+        &kafka_protocol::messages::RemoveRaftVoterRequest::default().with_cluster_id(None),
     );
 }
 

@@ -5,10 +5,10 @@ use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDi
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsTopics;
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, BrokerId, ElectLeadersRequest,
-    ListPartitionReassignmentsRequest, TopicName,
+    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, BrokerId, DescribeLogDirsRequest,
+    ElectLeadersRequest, ListPartitionReassignmentsRequest, TopicName,
+    describe_log_dirs_request::DescribableLogDirTopic,
 };
-use klamm::internal::wire::messages::{DescribeLogDirsRequest, describe_log_dirs_request::DescribableLogDirTopic};
 
 use crate::scenarios::scenario::Run;
 use crate::support::batch::Batch;

@@ -4,9 +4,8 @@
 //! * A fetch that expects records waits for them. One that expects none follows an earlier fetch, which has loaded the state.
 //! * No step looks at what a ShareFetch acquires while it releases records: in Apache Kafka, the two race.
 
-use kafka_protocol::messages::GroupId;
-use klamm::internal::wire::messages::share_fetch_request::ForgottenTopic;
-use klamm::internal::wire::messages::{ShareFetchRequest, ShareFetchResponse};
+use kafka_protocol::messages::share_fetch_request::ForgottenTopic;
+use kafka_protocol::messages::{GroupId, ShareFetchRequest, ShareFetchResponse};
 
 use super::share_groups::set;
 use super::share_states::{initialized, queue};
@@ -64,7 +63,12 @@ fn has_records(response: &ShareFetchResponse) -> bool {
 
 /// Leaves the acquired offsets.
 fn without_batches(response: &mut ShareFetchResponse) {
-    response.responses.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(|found| found.records.clear());
+    response
+        .responses
+        .iter_mut()
+        .flat_map(|topic| &mut topic.partitions)
+        .flat_map(|found| &mut found.records)
+        .for_each(bytes::Bytes::clear);
 }
 
 fn renewing(request: ShareFetchRequest) -> ShareFetchRequest {

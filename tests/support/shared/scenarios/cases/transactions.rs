@@ -7,7 +7,7 @@ use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, DescribeProducersRequest, DescribeTransactionsRequest, GroupId, InitProducerIdRequest,
     ListTransactionsRequest, ProduceRequest, ProduceResponse, ProducerId, TransactionalId, describe_producers_request,
 };
-use klamm::internal::wire::messages::{
+use kafka_protocol::messages::{
     OffsetFetchRequest, TxnOffsetCommitRequest, WriteTxnMarkersRequest,
     offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics},
     txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},
