@@ -36,7 +36,9 @@ pub fn frame_for_share_groups(random: &mut Random, topic: &Topic, api: ApiKey, v
             let request = request.with_max_records(1 + random.below(9)).with_share_acquire_mode(random.below(2));
             encode(&request.with_forgotten_topics_data(vec![forgotten]), version)
         }
-        ApiKey::ShareAcknowledge => encode(&session.acknowledge(acks).with_is_renew_ack(random.one_in(2)), version),
+        ApiKey::ShareAcknowledge => {
+            encode(&session.acknowledge(acks).with_is_renew_ack(random.one_in(2) && version >= 2), version)
+        }
         ApiKey::InitializeShareGroupState => encode(&keys.initialize(random.below(9), 0), version),
         ApiKey::ReadShareGroupState => encode(&keys.read(0), version),
         ApiKey::WriteShareGroupState => encode(&keys.write((9, 0), 0, &[(0, 3, 0, 2), (4, 9, 2, 1)]), version),
