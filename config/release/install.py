@@ -4,9 +4,8 @@ With --system on Linux, it also installs the Debian package, starts its service,
 is for a machine that is thrown away afterwards.
 """
 
-from __future__ import annotations
-
 import argparse
+import contextlib
 import json
 import os
 import platform
@@ -94,17 +93,12 @@ def main() -> None:
     parser.add_argument("--system", action="store_true")
     arguments = parser.parse_args()
     packages, checkout = arguments.packages.resolve(), Path(__file__).resolve().parents[2]
-    with tempfile.TemporaryDirectory() as work:
-        os.chdir(work)
-        try:
-            program = install_archive(packages)
-            install_wheel(packages)
-            if arguments.system and platform.system() == "Linux":
-                install_debian_package(packages)
-                run_images(packages, program, checkout)
-        finally:
-            # Windows cannot remove the current directory.
-            os.chdir(checkout)
+    with tempfile.TemporaryDirectory() as work, contextlib.chdir(work):
+        program = install_archive(packages)
+        install_wheel(packages)
+        if arguments.system and platform.system() == "Linux":
+            install_debian_package(packages)
+            run_images(packages, program, checkout)
     print(f"{platform.system()} on {MACHINE}: the packages work")
 
 

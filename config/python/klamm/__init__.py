@@ -6,8 +6,6 @@
 Each is a process of its own, `klamm dev`, on free ports and with its data in memory. Any number of them run side by side.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import mmap
@@ -21,7 +19,7 @@ import weakref
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from types import TracebackType
-from typing import TypeVar
+from typing import Self
 from urllib.parse import quote, urlencode
 
 __all__ = ["Broker", "BrokerError", "Cluster", "Node"]
@@ -35,7 +33,6 @@ class BrokerError(Exception):
     """What a broker could not do, with what it wrote to standard error."""
 
 
-_Self = TypeVar("_Self", bound="_Process")
 # Each new process is added to these lists.
 _observers: list[list[_Process]] = []
 
@@ -147,7 +144,7 @@ class _Process:
         assert self._process.stdin is not None
         self._process.stdin.close()
 
-    def __enter__(self: _Self) -> _Self:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(

@@ -5,8 +5,6 @@
 The report of a failed test includes what its brokers have logged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -20,7 +18,7 @@ _log_starts: WeakKeyDictionary[_Process, int] = WeakKeyDictionary()
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_protocol() -> Generator[None, Any, None]:
+def pytest_runtest_protocol() -> Generator[None, Any]:
     """Collects the brokers that a test or its fixtures start."""
     _observers.append([])
     yield
@@ -28,7 +26,7 @@ def pytest_runtest_protocol() -> Generator[None, Any, None]:
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any]:
     """Adds the log of each broker that a failed test has started, or has from a fixture."""
     report = (yield).get_result()
     if not report.failed:

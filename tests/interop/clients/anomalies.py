@@ -5,7 +5,7 @@ interleaves the records of concurrent transactions.
 """
 
 from dataclasses import dataclass, field, replace
-from typing import Dict, List, Optional, Set, Tuple
+from itertools import pairwise
 
 
 @dataclass
@@ -18,27 +18,27 @@ class Run:
     # The offset after the last record that the group had polled by then.
     reached: int
     # Offset, value and time.
-    records: List[Tuple[int, str, float]] = field(default_factory=list)
+    records: list[tuple[int, str, float]] = field(default_factory=list)
     # The offset that the coordinator had returned, if a leader rejected it and the consumer started at the beginning instead.
-    reset_from: Optional[int] = None
+    reset_from: int | None = None
 
 
 @dataclass
 class Reads:
     """What the consumers have seen. A transaction is named by the value that it writes, `WRITER NUMBER`."""
 
-    runs: List[Run] = field(default_factory=list)
+    runs: list[Run] = field(default_factory=list)
     # When each transaction asked to be committed.
-    commit_times: Dict[str, float] = field(default_factory=dict)
+    commit_times: dict[str, float] = field(default_factory=dict)
     # The transactions whose records each transaction has read.
-    sources: Dict[str, List[str]] = field(default_factory=dict)
+    sources: dict[str, list[str]] = field(default_factory=dict)
 
 
-def anomalies(reads: Reads, log: List[Tuple[int, int, str]]) -> List[str]:
+def anomalies(reads: Reads, log: list[tuple[int, int, str]]) -> list[str]:
     """`log` has partition, offset and value of all committed records."""
     values = {(partition, offset): value for partition, offset, value in log}
     ordered = sorted(values)
-    previous = {place: before[1] for before, place in zip(ordered, ordered[1:]) if before[0] == place[0]}
+    previous = {place: before[1] for before, place in pairwise(ordered) if before[0] == place[0]}
     found = []
     for run in reads.runs:
         if run.reset_from is not None:
@@ -60,9 +60,10 @@ def anomalies(reads: Reads, log: List[Tuple[int, int, str]]) -> List[str]:
     return found + (["cycle: among the transactions %r" % sorted(cyclic)[:10]] if cyclic else [])
 
 
-def after_cycles(sources: Dict[str, List[str]]) -> Set[str]:
+def after_cycles(sources: dict[str, list[str]]) -> set[str]:
     """The transactions that cannot be ordered after those that they have read and the previous one of their writer (G1c)."""
-    waiting, dependents = {}, {name: set() for name in sources}  # type: Dict[str, Set[str]], Dict[str, Set[str]]
+    waiting: dict[str, set[str]] = {}
+    dependents: dict[str, set[str]] = {name: set() for name in sources}
     for name, read in sources.items():
         writer, number = name.split(" ")
         waiting[name] = {other for other in [*read, "%s %d" % (writer, int(number) - 1)] if other in sources}

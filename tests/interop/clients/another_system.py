@@ -3,8 +3,6 @@
 The arguments are its command: `python another_system.py wine klamm.exe`. `.ci/ports wine` runs it.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import signal
@@ -12,8 +10,8 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
-from typing import Callable
 from urllib.request import Request, urlopen
 
 from confluent_kafka import Producer

@@ -4,7 +4,7 @@ import json
 import os
 import shutil
 import urllib.request
-from typing import Any, Dict, List
+from typing import Any
 
 import harness
 from harness import eventually
@@ -44,7 +44,7 @@ class Browser:
     def find(self, selector: str) -> WebElement:
         return self.driver.find_element(By.CSS_SELECTOR, selector)
 
-    def texts(self, selector: str) -> List[str]:
+    def texts(self, selector: str) -> list[str]:
         """The texts are read in one step, because a refresh may replace their elements."""
         script = "return [...document.querySelectorAll(arguments[0])].map((found) => found.innerText.trim())"
         return self.driver.execute_script(script, selector)
@@ -99,7 +99,7 @@ class Browser:
         return self.find(selector).get_attribute("value") or ""
 
 
-def page_json(address: str) -> Dict[str, Any]:
+def page_json(address: str) -> dict[str, Any]:
     request = urllib.request.Request(CONSOLE + address, headers={"Accept": "application/json"})
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=20) as response:
         return json.load(response)

@@ -3,7 +3,6 @@
 import json
 import os
 import pathlib
-from typing import Dict
 from urllib.parse import quote
 
 from browser_base import MARKUP, Browser
@@ -59,7 +58,7 @@ def fill() -> list:
 
 
 CLIENTS = fill()
-PAGES: Dict[str, str] = {
+PAGES: dict[str, str] = {
     "overview": "/",
     "search": "/search?q=t",
     "topics": "/topics",
@@ -174,7 +173,7 @@ def the_link_of_each_hostile_group_opens_it() -> None:
     names = PAGE.texts("tbody th a")
     assert len(names) == len(HOSTILE) + 1 and "\\u{202e}right-to-left\\u{7}" in names, names
     links = PAGE.driver.execute_script("return [...document.querySelectorAll('tbody th a')].map((link) => link.href)")
-    for name, link in zip(names, links):
+    for name, link in zip(names, links, strict=True):
         PAGE.driver.get(link)
         assert PAGE.texts("h1") == [name]
 

@@ -15,7 +15,7 @@ fn kafka_python_2_0_2_rebuilds_a_table() {
 
 #[test]
 fn kafka_python_3_rebuilds_a_table() {
-    run_cases_on(broker, "kafka-python-3.0.12", "kafka_python_table");
+    run_cases_on(broker, "kafka-python-3", "kafka_python_table");
 }
 
 #[test]

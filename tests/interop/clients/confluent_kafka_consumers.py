@@ -95,7 +95,7 @@ def a_group_changes_its_protocol_while_it_reads() -> None:
     eventually(lambda: shares([old, new], 4), seconds=25)
     assert described(group).type == ConsumerGroupType.CONSUMER
     numbered(topic, 8, partitions=4)
-    values: "set[int]" = set()
+    values: set[int] = set()
 
     def have_read_all() -> bool:
         values.update(int(message.value()) for message in (old.poll(0.1), new.poll(0.1)) if message)

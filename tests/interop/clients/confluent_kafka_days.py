@@ -6,7 +6,8 @@ import math
 import queue
 import threading
 import time
-from typing import Any, Callable, Dict, List, Optional
+from collections.abc import Callable
+from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 from deadlocks import use_unless_deadlocked
@@ -16,7 +17,7 @@ SECONDS = 20
 HANG_SECONDS = 8
 
 
-def settings(servers: str) -> Dict[str, Any]:
+def settings(servers: str) -> dict[str, Any]:
     def on_error(error: KafkaError) -> None:
         if error.fatal():
             fail("fatal error: %s" % error)
@@ -29,7 +30,7 @@ def consumer(servers: str, group: str) -> Consumer:
     return Consumer({**settings(servers), **reading})
 
 
-def poll(client: Consumer) -> List[Message]:
+def poll(client: Consumer) -> list[Message]:
     messages = client.consume(1000, 2 * PAUSE_SECONDS)
     for error in filter(None, (message.error() for message in messages)):
         assert not error.fatal(), error
@@ -43,7 +44,7 @@ def write(servers: str) -> None:
     client = Producer({**settings(servers), "enable.idempotence": True})
     sent, delivered = [0 for _ in PARTITIONS], [0 for _ in PARTITIONS]
 
-    def on_delivery(error: Optional[KafkaError], message: Message) -> None:
+    def on_delivery(error: KafkaError | None, message: Message) -> None:
         assert error is None, error
         delivered[message.partition()] += 1
 
@@ -56,7 +57,7 @@ def write(servers: str) -> None:
     assert client.flush(SECONDS) == 0
 
 
-def commit(client: Consumer, ledger: Ledger, messages: List[Message]) -> None:
+def commit(client: Consumer, ledger: Ledger, messages: list[Message]) -> None:
     """Commits the offsets after these messages with their leader epochs, and reads them back."""
     last = {(one.topic(), one.partition()): one for one in messages}
     offsets = [TopicPartition(*place, one.offset() + 1, leader_epoch=one.leader_epoch()) for place, one in last.items()]
@@ -113,9 +114,9 @@ class Hang(Exception):
     """librdkafka 2.16 keeps a group's coordinator in a cache after that broker has left the metadata, and never connects to it again."""
 
 
-def send_offsets(writer: Producer, offsets: List[TopicPartition], group: object) -> None:
+def send_offsets(writer: Producer, offsets: list[TopicPartition], group: object) -> None:
     """Raises `Hang` if the call does not return."""
-    results: queue.Queue[Optional[KafkaException]] = queue.Queue()
+    results: queue.Queue[KafkaException | None] = queue.Queue()
 
     def send() -> None:
         try:
@@ -136,14 +137,14 @@ def copy(servers: str) -> None:
     """Writes the offset of each order to the same partition of `copies`, exactly once. Its producer is replaced only after a `Hang`."""
     # Without this strategy, a single broker's restart causes one too.
     writing = {**settings(servers), "transactional.id": "copy", "metadata.recovery.strategy": "none"}
-    writers: List[Producer] = []
+    writers: list[Producer] = []
     commits = itertools.count(1)
 
     def add_writer() -> None:
         writers.append(Producer(writing))
         retry(lambda: writers[-1].init_transactions(SECONDS))
 
-    def transact(reader: Consumer, writer: Producer, messages: List[Message]) -> None:
+    def transact(reader: Consumer, writer: Producer, messages: list[Message]) -> None:
         writer.begin_transaction()
         for one in messages:
             writer.produce(COPIES, b"%d" % one.offset(), partition=one.partition())
@@ -178,7 +179,7 @@ def check_copies(servers: str) -> None:
     for index in PARTITIONS:
         _, end = client.get_watermark_offsets(TopicPartition(ORDERS, index), SECONDS)
         client.assign([TopicPartition(COPIES, index, OFFSET_BEGINNING)])
-        copied: List[int] = []
+        copied: list[int] = []
         while (message := client.poll(SECONDS)) and message.error() is None:
             copied.append(int(message.value()))
         wrong = next(((at, one) for at, one in enumerate(copied) if at != one), None)

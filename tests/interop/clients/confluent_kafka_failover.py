@@ -15,8 +15,8 @@ import re
 import sys
 import threading
 import time
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Callable, Dict, List, Optional, Set, Tuple
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
@@ -27,7 +27,7 @@ SECONDS = 60
 LEADER_CHANGES = {KafkaError.NOT_LEADER_FOR_PARTITION, KafkaError.LEADER_NOT_AVAILABLE, KafkaError.OFFSET_NOT_AVAILABLE}
 
 """Partition and offset, and what lies there."""
-Found = List[Tuple[int, int, str]]
+Found = list[tuple[int, int, str]]
 
 
 @dataclass
@@ -35,16 +35,16 @@ class History:
     """What was acknowledged."""
 
     """By partition: the offsets of the numbers 0, 1, 2 …; `None` where the client only learnt that it is there."""
-    written: Dict[int, List[Optional[int]]] = field(default_factory=dict)
+    written: dict[int, list[int | None]] = field(default_factory=dict)
     """By name and number: the two partitions, and whether it was committed; `None` where nobody knows."""
-    transactions: Dict[Tuple[str, int], Tuple[Tuple[int, int], Optional[bool]]] = field(default_factory=dict)
+    transactions: dict[tuple[str, int], tuple[tuple[int, int], bool | None]] = field(default_factory=dict)
     """By partition: the numbers that were under way each time that the producer started a new epoch."""
-    resent: Dict[int, List[range]] = field(default_factory=dict)
+    resent: dict[int, list[range]] = field(default_factory=dict)
 
 
-def without_resent(there: List[Tuple[int, int]], resent: List[range]) -> List[Tuple[int, int]]:
+def without_resent(there: list[tuple[int, int]], resent: list[range]) -> list[tuple[int, int]]:
     """Removes from numbers and offsets the first attempt of what a producer has sent again in a new epoch."""
-    kept: List[Tuple[int, int]] = []
+    kept: list[tuple[int, int]] = []
     unused = list(resent)
     for number, offset in there:
         if kept and number <= kept[-1][0]:
@@ -56,12 +56,12 @@ def without_resent(there: List[Tuple[int, int]], resent: List[range]) -> List[Tu
     return kept
 
 
-def problems(history: History, found: Found) -> List[str]:
+def problems(history: History, found: Found) -> list[str]:
     """The differences between the ledger and the log."""
-    said: List[str] = []
-    plain: Dict[int, List[Tuple[int, int]]] = {}
-    transactional: Dict[Tuple[str, int], List[int]] = {}
-    last: Dict[Tuple[int, str], int] = {}
+    said: list[str] = []
+    plain: dict[int, list[tuple[int, int]]] = {}
+    transactional: dict[tuple[str, int], list[int]] = {}
+    last: dict[tuple[int, str], int] = {}
     for partition, offset, value in found:
         writer, number = value.split(" ")
         if writer == "plain":
@@ -81,7 +81,7 @@ def problems(history: History, found: Found) -> List[str]:
         said.append("partition %d: not there %r, there otherwise %r, %d of %d records" % (partition, lost[:5], more[:5], len(there), len(expected)))
     for key, (partitions, is_committed) in history.transactions.items():
         seen = sorted(transactional.pop(key, []))
-        allowed: List[List[int]] = [sorted(partitions)] if is_committed is not False else []
+        allowed: list[list[int]] = [sorted(partitions)] if is_committed is not False else []
         if not is_committed:
             allowed.append([])
         if seen not in allowed:
@@ -108,7 +108,7 @@ class NewEpochs(logging.Handler):
     def __init__(self, found: Callable[[], None]) -> None:
         super().__init__()
         self.found = found
-        self.ended: Set[str] = set()
+        self.ended: set[str] = set()
 
     def emit(self, record: logging.LogRecord) -> None:
         # Each rejected request has such a line, with the producer ID and epoch that end.
@@ -124,7 +124,7 @@ class Work:
     # Seconds between two numbers.
     PAUSE = 0.002
     # Further settings of the idempotent producers.
-    WRITING: Dict[str, int] = {"message.timeout.ms": 0, "topic.metadata.refresh.interval.ms": 1000, "max.in.flight": 5}
+    WRITING: dict[str, int] = {"message.timeout.ms": 0, "topic.metadata.refresh.interval.ms": 1000, "max.in.flight": 5}
     ALLOWS_NEW_EPOCHS = False
 
     def __init__(self, servers: str, topic: str, partitions: int) -> None:
@@ -132,7 +132,7 @@ class Work:
         self.topic, self.partitions = topic, partitions
         self.history = History(written={partition: [] for partition in range(partitions)})
         self.is_over = threading.Event()
-        self.failures: List[str] = []
+        self.failures: list[str] = []
         self.done = 0
         self.last, self.pause, self.slowest = time.monotonic(), 0.0, 0.0
 
@@ -145,9 +145,9 @@ class Work:
         """Writes numbers to all partitions, in the order in which they are acknowledged."""
         sent = [0] * self.partitions
         clients = [self.producer(partition, sent) for partition in range(self.partitions)]
-        since: Dict[Tuple[int, int], float] = {}
+        since: dict[tuple[int, int], float] = {}
 
-        def acknowledged(error: Optional[KafkaError], message: Message) -> None:
+        def acknowledged(error: KafkaError | None, message: Message) -> None:
             if error is not None:
                 self.failures.append("partition %d: %s" % (message.partition(), error))
                 self.is_over.set()
@@ -170,7 +170,7 @@ class Work:
         if sum(client.flush(SECONDS) for client in clients) > 0:
             self.failures.append("not everything was acknowledged in the end")
 
-    def producer(self, partition: int, sent: List[int]) -> Producer:
+    def producer(self, partition: int, sent: list[int]) -> Producer:
         settings = {**self.common, "enable.idempotence": True, "linger.ms": 1, **self.WRITING}
         if not self.ALLOWS_NEW_EPOCHS:
             return Producer(settings)
@@ -181,7 +181,7 @@ class Work:
     def transact(self, name: str) -> None:
         """Writes each number to two partitions at once, or to none."""
         chance, number = random.Random(name), 0
-        client: Optional[Producer] = None
+        client: Producer | None = None
         while not self.is_over.is_set():
             if client is None:
                 client = self.transactor(name)
@@ -221,7 +221,7 @@ class Work:
     def before_end(self, name: str, number: int, is_commit: bool) -> None:
         """Runs in each transaction after its writes."""
 
-    def transactor(self, name: str) -> Optional[Producer]:
+    def transactor(self, name: str) -> Producer | None:
         client = Producer({**self.common, "transactional.id": name, "transaction.timeout.ms": 20000, "message.timeout.ms": 15000})
         try:
             client.init_transactions(SECONDS)
@@ -229,7 +229,7 @@ class Work:
         except KafkaException:
             return None
 
-    def end(self, way: "object") -> None:
+    def end(self, way: object) -> None:
         """Commits or aborts, and asks again as long as that may help."""
         assert callable(way)
         while True:
@@ -239,7 +239,7 @@ class Work:
                 if not failure.args[0].retriable():
                     raise
 
-    def until_told(self, threads: List[threading.Thread]) -> None:
+    def until_told(self, threads: list[threading.Thread]) -> None:
         """Lets these work until the standard input ends, and tells how much was acknowledged."""
         for thread in threads:
             thread.start()

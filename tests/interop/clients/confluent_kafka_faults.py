@@ -13,8 +13,8 @@ import sys
 import threading
 import time
 import traceback
+from collections import Counter
 from pathlib import Path
-from typing import Counter, Dict, List, Set, Tuple
 
 import anomalies
 from confluent_kafka import OFFSET_END, Consumer, KafkaException, TopicPartition
@@ -50,7 +50,7 @@ def member_log(group: str) -> logging.Logger:
 class Resets(logging.Handler):
     """Finds in the log of a member that a leader has rejected its first offset. The first record then says nothing about the commit."""
 
-    def __init__(self, runs: Dict[int, anomalies.Run]) -> None:
+    def __init__(self, runs: dict[int, anomalies.Run]) -> None:
         super().__init__()
         self.runs = runs
 
@@ -72,11 +72,11 @@ class Everything(Work):
         super().__init__(servers, topic, partitions)
         self.reads = anomalies.Reads()
         self.reading = {**self.common, "enable.auto.commit": False, "auto.offset.reset": "earliest", "fetch.min.bytes": 5000, "fetch.wait.max.ms": WAIT_MS}
-        self.readers: Dict[str, Consumer] = {}
+        self.readers: dict[str, Consumer] = {}
         self.commits = {protocol: [0] * partitions for protocol in PROTOCOLS}
         self.admin = AdminClient(self.common)
-        self.topics: Set[str] = set()
-        self.acls: Set[str] = set()
+        self.topics: set[str] = set()
+        self.acls: set[str] = set()
         self.refusals: Counter[str] = Counter()
 
     def before_end(self, name: str, number: int, is_commit: bool) -> None:
@@ -92,12 +92,12 @@ class Everything(Work):
     def consume(self, protocol: str) -> None:
         """Reads as the only member of a group, at least until it has committed for each partition."""
         committed, reached = self.commits[protocol], [0] * self.partitions
-        runs: Dict[int, anomalies.Run] = {}
-        late: List[Tuple[float, TopicPartition]] = []
+        runs: dict[int, anomalies.Run] = {}
+        late: list[tuple[float, TopicPartition]] = []
         logger = member_log(protocol)
         logger.addHandler(Resets(runs))
 
-        def assigned(_: Consumer, places: List[TopicPartition]) -> None:
+        def assigned(_: Consumer, places: list[TopicPartition]) -> None:
             for index in (place.partition for place in places):
                 runs[index] = anomalies.Run(index, committed[index], reached[index])
                 self.reads.runs.append(runs[index])
@@ -135,7 +135,7 @@ class Everything(Work):
             use_unless_deadlocked(create, be_member)
 
     @staticmethod
-    def commit(client: Consumer, committed: List[int], late: List[Tuple[float, TopicPartition]]) -> None:
+    def commit(client: Consumer, committed: list[int], late: list[tuple[float, TopicPartition]]) -> None:
         """Raises `committed` to the offsets that the group must have from now on. `late` has those that may still replace them."""
         # These calls keep Python's lock, so a deadlock of this client would stop all others.
         began, positions = time.monotonic(), client.position(client.assignment()) if HAS_KAFKA else []
@@ -165,13 +165,13 @@ class Everything(Work):
             except KafkaException as failure:
                 self.refusals[failure.args[0].str()[:60]] += 1
 
-    def missing_metadata(self) -> List[str]:
+    def missing_metadata(self) -> list[str]:
         """The acknowledged topics and ACLs that a broker does not list now."""
         lost = ["lost topic: " + name for name in self.topics - set(self.admin.list_topics(timeout=SECONDS).topics)]
         every = AclBindingFilter(ResourceType.ANY, None, ResourcePatternType.ANY, None, None, AclOperation.ANY, AclPermissionType.ANY)
         return lost + ["lost ACL: " + name for name in self.acls - {acl.name for acl in self.admin.describe_acls(every, request_timeout=SECONDS).result()}]
 
-    def losses(self) -> List[str]:
+    def losses(self) -> list[str]:
         """The acknowledged topics, ACLs and offsets that are missing."""
         # Any broker may answer, from its own copy of the metadata. A majority acknowledges a change, so that copy can still lack the last ones.
         deadline = time.monotonic() + SECONDS

@@ -7,7 +7,8 @@ Each transaction writes to all partitions, and commits offsets of a group. Every
 import select
 import sys
 import time
-from typing import Callable, Dict, List, NamedTuple, Optional, Set, Tuple
+from collections.abc import Callable
+from typing import NamedTuple
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
@@ -24,7 +25,7 @@ QUICK_RETRIES = {"reconnect.backoff.max.ms": 500, "retry.backoff.max.ms": 300, "
 class Record(NamedTuple):
     offset: int
     key: bytes
-    value: Optional[bytes]
+    value: bytes | None
 
 
 def connect(servers: str) -> Consumer:
@@ -32,10 +33,10 @@ def connect(servers: str) -> Consumer:
     return Consumer({"bootstrap.servers": servers, "isolation.level": "read_committed", **settings, **QUICK_RETRIES})
 
 
-def write(group: object) -> Set[int]:
+def write(group: object) -> set[int]:
     """Returns the numbers of the acknowledged transactions."""
     admin = AdminClient({"bootstrap.servers": SOURCE, **QUICK_RETRIES})
-    committed: Set[int] = set()
+    committed: set[int] = set()
     producer = None
     number = 0
     # The last transaction must be complete.
@@ -81,9 +82,9 @@ def write_batches(producer: Producer, number: int) -> None:
     producer.flush(CALL_SECONDS)
 
 
-def read(consumer: Consumer, topic: str, partition: int) -> List[Record]:
+def read(consumer: Consumer, topic: str, partition: int) -> list[Record]:
     consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING)])
-    records: List[Record] = []
+    records: list[Record] = []
     while True:
         record = consumer.poll(TIMEOUT_SECONDS)
         assert record is not None, f"{topic}-{partition} has no end"
@@ -94,7 +95,7 @@ def read(consumer: Consumer, topic: str, partition: int) -> List[Record]:
         records.append(Record(record.offset(), record.key(), record.value()))
 
 
-def compare_records(sides: List[Consumer], topic: str, partition: int, committed: Set[int]) -> None:
+def compare_records(sides: list[Consumer], topic: str, partition: int, committed: set[int]) -> None:
     there, here = (read(side, topic, partition) for side in sides)
     name = f"{topic}-{partition}"
     numbers = {int(record.value) for record in here if record.value is not None}
@@ -111,11 +112,11 @@ def compare_records(sides: List[Consumer], topic: str, partition: int, committed
         assert min(committed) not in numbers, f"{name} still has its first records"
 
 
-def last_values(records: List[Record]) -> Dict[bytes, Record]:
+def last_values(records: list[Record]) -> dict[bytes, Record]:
     return {record.key: record for record in records}
 
 
-def compare_offsets(sides: List[Consumer], expected: Tuple[int, str]) -> None:
+def compare_offsets(sides: list[Consumer], expected: tuple[int, str]) -> None:
     for side in sides:
         for found in side.committed([TopicPartition("ledger", partition) for partition in PARTITIONS], TIMEOUT_SECONDS):
             assert (found.offset, found.metadata) == expected, f"{found} with {found.metadata!r} is not {expected}"

@@ -3,7 +3,6 @@
 import itertools
 import threading
 import time
-from typing import Optional
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer
 from pauses import INTERVAL, IS_TUNED, PARTITIONS, SERVERS, TOPIC, report, run
@@ -12,7 +11,7 @@ TUNED = {"socket.timeout.ms": 2000, "topic.metadata.refresh.interval.ms": 1000}
 SETTINGS = {"bootstrap.servers": SERVERS, **(TUNED if IS_TUNED else {})}
 
 
-def acknowledged(error: Optional[KafkaError], message: Message) -> None:
+def acknowledged(error: KafkaError | None, message: Message) -> None:
     if error is None:
         report("write", message.partition(), message.value().decode())
     else:

@@ -7,18 +7,18 @@ It prints `done` after each.
 import json
 import sys
 import time
-from typing import Any, Dict
+from typing import Any
 
 from confluent_kafka import Consumer, Producer
 from confluent_kafka_base import consumer, delivered, producer
 from harness import eventually
 
-consumers: Dict[str, Consumer] = {}
-assignments: Dict[str, int] = {}
-producers: Dict[str, Producer] = {}
+consumers: dict[str, Consumer] = {}
+assignments: dict[str, int] = {}
+producers: dict[str, Producer] = {}
 
 
-def join(client: str, group: str, topic: str, settings: Dict[str, Any]) -> None:
+def join(client: str, group: str, topic: str, settings: dict[str, Any]) -> None:
     """Starts a consumer that commits only when it is told to, and waits for its assignment without taking a record."""
     assignments[client] = 0
 

@@ -3,8 +3,6 @@
 The broker allows locks of one second, and its log cleaner runs often.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack
 

@@ -3,8 +3,6 @@
 The broker allows locks of one second, measures quotas over two seconds, and limits the client `throttled` to 20,000 bytes a second.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack
 

@@ -6,13 +6,13 @@ The environment says where the listeners and the certificates are (tests/interop
 import logging
 import os
 import time
-from typing import Any, Dict, List, Tuple
+from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from harness import case, cases_for, eventually, expect_error, main, new_topic
 
-Settings = Dict[str, Any]
+Settings = dict[str, Any]
 
 FOLDER = os.environ["KLAMM_TEST_FOLDER"]
 ALICE = {"sasl.username": "alice", "sasl.password": "alice-secret"}
@@ -36,7 +36,7 @@ def use(settings: Settings) -> None:
     assert producer.flush(20) == 0
     consumer = Consumer({**settings, "group.id": "unused", "enable.auto.commit": False})
     consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
-    read: List[bytes] = []
+    read: list[bytes] = []
     while len(read) < len(values):
         message = consumer.poll(15)
         assert message is not None and message.error() is None, message and message.error()
@@ -55,7 +55,7 @@ def logs_in_by_a_password() -> None:
     use(listener("SASL_SSL", {"sasl.mechanisms": "PLAIN", **CAROL}))
 
 
-def token(_config: str) -> Tuple[str, float]:
+def token(_config: str) -> tuple[str, float]:
     """A token, and when it ends."""
     with open(os.path.join(FOLDER, "token"), encoding="utf-8") as file:
         return file.read(), time.time() + 3000
@@ -79,7 +79,7 @@ def logs_in_by_a_certificate() -> None:
 
 def complaint(settings: Settings) -> str:
     """What the client says of why it cannot connect."""
-    lines: List[str] = []
+    lines: list[str] = []
     handler = logging.Handler()
     handler.emit = lambda record: lines.append(record.getMessage())  # type: ignore[method-assign]
     logger = logging.Logger("complaints")

@@ -4,10 +4,8 @@ A broker delivers the lowest available offsets first. So a case proves that reco
 be the next to arrive.
 """
 
-from __future__ import annotations
-
 import time
-from typing import Iterable
+from collections.abc import Iterable
 
 from confluent_kafka import AcknowledgeType, Message, ShareConsumer
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType

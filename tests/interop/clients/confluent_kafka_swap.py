@@ -10,7 +10,6 @@ import os
 import sys
 import threading
 import time
-from typing import List, Optional, Set, Tuple
 
 from confluent_kafka import Consumer, KafkaException
 from confluent_kafka_failover import SECONDS, Found, Work, problems
@@ -27,9 +26,9 @@ class Swap(Work):
 
     def __init__(self, servers: str, topic: str, partitions: int) -> None:
         super().__init__(servers, topic, partitions)
-        self.consumed: Set[Tuple[int, int, str]] = set()
+        self.consumed: set[tuple[int, int, str]] = set()
         self.again = 0
-        self.expected: Optional[Found] = None
+        self.expected: Found | None = None
 
     def fail(self, what: str) -> None:
         """Ends all of it."""
@@ -58,7 +57,7 @@ class Swap(Work):
         """Reads as a member of a group, until it has what there is in the end."""
         client = Consumer({**self.common, "group.id": GROUP, "isolation.level": "read_committed", "auto.offset.reset": "earliest"})
         client.subscribe([self.topic])
-        deadline: Optional[float] = None
+        deadline: float | None = None
         while self.expected is None or len(self.consumed) < len(self.expected):
             if self.expected is not None:
                 deadline = deadline or time.monotonic() + SECONDS
@@ -74,7 +73,7 @@ class Swap(Work):
 
 def main(servers: str, topic: str, partitions: int) -> int:
     work = Swap(servers, topic, partitions)
-    writing: List[threading.Thread] = [threading.Thread(target=work.write), threading.Thread(target=work.transact, args=("transactor",))]
+    writing: list[threading.Thread] = [threading.Thread(target=work.write), threading.Thread(target=work.transact, args=("transactor",))]
     reading = threading.Thread(target=work.consume)
     reading.start()
     work.until_told(writing)

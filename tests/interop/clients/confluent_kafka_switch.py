@@ -1,7 +1,6 @@
 """Clients of librdkafka that move to a mirror. See `switch.py`."""
 
 import itertools
-from typing import Optional
 
 from confluent_kafka import OFFSET_END, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 from switch import PAUSE_SECONDS, TIMEOUT_MS, Task, run
@@ -29,7 +28,7 @@ def consume(task: Task) -> None:
 
 
 def produce(task: Task) -> None:
-    def acknowledge(error: Optional[KafkaError], record: Message) -> None:
+    def acknowledge(error: KafkaError | None, record: Message) -> None:
         if error is not None:
             raise KafkaException(error)
         task.report("wrote", int(record.value()))

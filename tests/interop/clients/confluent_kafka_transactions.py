@@ -1,6 +1,5 @@
 """confluent-kafka (librdkafka) writes in transactions."""
 
-from typing import List
 
 import exactly_once
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Message, Producer, TopicPartition
@@ -60,12 +59,12 @@ def each_record_has_one_result_whatever_is_aborted() -> None:
     reader.assign([TopicPartition(source, 0, OFFSET_BEGINNING)])
     client = transactor(new_topic())
 
-    def read(count: int) -> List[exactly_once.Pair]:
+    def read(count: int) -> list[exactly_once.Pair]:
         left = exactly_once.RECORDS - max(0, reader.position([TopicPartition(source, 0)])[0].offset)
-        messages: List[Message] = next_messages(reader, min(count, left))
+        messages: list[Message] = next_messages(reader, min(count, left))
         return [(message.key(), message.value()) for message in messages]
 
-    def write(results: List[exactly_once.Pair]) -> None:
+    def write(results: list[exactly_once.Pair]) -> None:
         client.begin_transaction()
         for key, value in results:
             client.produce(sink, value, key, partition=0)

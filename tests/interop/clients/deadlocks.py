@@ -6,9 +6,9 @@ merely waits for a broker does not count: its main thread wakes every second.
 """
 
 import threading
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Callable, List, Set
 
 from confluent_kafka import Consumer
 
@@ -17,7 +17,7 @@ SECONDS = 15
 THREADS = Path("/proc/self/task")
 
 
-def wakeups(threads: Set[Path]) -> List[str]:
+def wakeups(threads: set[Path]) -> list[str]:
     """How often the main threads among these have run."""
     counts = []
     for thread in sorted(threads):

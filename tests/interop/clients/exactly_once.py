@@ -4,16 +4,16 @@ Some transactions are aborted, and what they read is read again. Each record is 
 """
 
 import random
-from typing import Callable, Dict, List, Sequence, Tuple
+from collections.abc import Callable, Sequence
 
 RECORDS = 2000
 KEYS = 7
 BATCH = 300
 
-Pair = Tuple[bytes, bytes]
+Pair = tuple[bytes, bytes]
 
 
-def given() -> List[Pair]:
+def given() -> list[Pair]:
     """What is to be transformed."""
     return [(b"key %d" % (number % KEYS), b"%d" % number) for number in range(RECORDS)]
 
@@ -24,7 +24,7 @@ def transform(value: bytes) -> bytes:
 
 def copy(
     read: Callable[[int], Sequence[Pair]],
-    write: Callable[[List[Pair]], None],
+    write: Callable[[list[Pair]], None],
     end: Callable[[bool], None],
 ) -> None:
     """`read(count)` gives the next records, `write` begins a transaction with their results and offsets, and `end` commits it or
@@ -48,8 +48,8 @@ def check(results: Sequence[Pair]) -> None:
     assert by_key(results) == by_key([(key, transform(value)) for key, value in given()])
 
 
-def by_key(pairs: Sequence[Pair]) -> Dict[bytes, List[bytes]]:
-    found: Dict[bytes, List[bytes]] = {}
+def by_key(pairs: Sequence[Pair]) -> dict[bytes, list[bytes]]:
+    found: dict[bytes, list[bytes]] = {}
     for key, value in pairs:
         found.setdefault(key, []).append(value)
     return found

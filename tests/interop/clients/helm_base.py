@@ -1,19 +1,17 @@
 """Renders the Helm chart. The first argument of a program is an empty directory, and `helm` is in the PATH."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any, Dict
+from typing import Any
 
 import yaml
 
-Object = Dict[str, Any]
+Object = dict[str, Any]
 # By kind and name, such as "Service/klamm".
-Objects = Dict[str, Object]
+Objects = dict[str, Object]
 
 REPOSITORY = Path(__file__).resolve().parents[3]
 CHART = REPOSITORY / "config/helm/klamm"

@@ -1,7 +1,5 @@
 """Runs the commands that the Helm chart renders, with librdkafka as the client. See `helm_pods.py`."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import closing
 

@@ -5,8 +5,6 @@
 * Scheduling and network policies are not simulated, and a container that has exited is not started again.
 """
 
-from __future__ import annotations
-
 import http.client
 import os
 import re
@@ -14,9 +12,9 @@ import shutil
 import ssl
 import subprocess
 import tempfile
+from collections.abc import Iterable
 from contextlib import closing
 from pathlib import Path
-from typing import Iterable
 
 from harness import eventually
 from helm_base import NAMESPACE, SCRATCH, Object, Objects, of_kind, run, selects

@@ -1,14 +1,12 @@
 """Checks what the Helm chart renders, and what it refuses. `.ci/linters` checks the schemas."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil
 import threading
+from collections.abc import Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import Iterator
 
 import yaml
 from harness import case, expect_error, main

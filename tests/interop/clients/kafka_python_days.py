@@ -5,7 +5,7 @@ import itertools
 import math
 import time
 from contextlib import suppress
-from typing import Any, Dict, List
+from typing import Any
 
 from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 from kafka.errors import CommitFailedError, KafkaConnectionError, KafkaError, KafkaTimeoutError, RebalanceInProgressError
@@ -15,7 +15,7 @@ from ordinary_days import FINISH, IN_FLIGHT_MAX, JOB_SECONDS, LOGS, ORDERS, PART
 UNREACHABLE = (KafkaConnectionError, KafkaTimeoutError)
 
 
-def settings(servers: str) -> Dict[str, Any]:
+def settings(servers: str) -> dict[str, Any]:
     return {"bootstrap_servers": servers.split(","), "reconnect_backoff_max_ms": 1000}
 
 
@@ -36,7 +36,7 @@ def write(servers: str) -> None:
     client.close()
 
 
-def commit(client: KafkaConsumer, ledger: Ledger, records: Dict[TopicPartition, List[Any]]) -> None:
+def commit(client: KafkaConsumer, ledger: Ledger, records: dict[TopicPartition, list[Any]]) -> None:
     offsets = {place: OffsetAndMetadata(some[-1].offset + 1, "", some[-1].leader_epoch) for place, some in records.items()}
     for place, one in offsets.items():
         ledger.attempt(place, one.offset)

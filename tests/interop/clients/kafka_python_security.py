@@ -8,14 +8,14 @@ from kafka_python_base import VERSION
 
 # isort: split
 import os
-from typing import Any, Dict, Tuple
+from typing import Any
 
 from harness import case, cases_for, expect_error, main, new_topic
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import NewTopic
 from kafka.errors import KafkaError
 
-Settings = Dict[str, Any]
+Settings = dict[str, Any]
 
 FOLDER = os.environ["KLAMM_TEST_FOLDER"]
 AUTHORITY = os.path.join(FOLDER, "authority.pem")
@@ -63,7 +63,7 @@ def use(settings: Settings) -> None:
 
 
 @cases_for("logs in by {0[1]} at {0[0]}", [(p, m) for p in ("SASL_SSL", "SASL_PLAINTEXT") for m in ("SCRAM-SHA-256", "SCRAM-SHA-512")])
-def scram(values: Tuple[str, str]) -> None:
+def scram(values: tuple[str, str]) -> None:
     protocol, mechanism = values
     use(listener(protocol, sasl_mechanism=mechanism, **ALICE))
 

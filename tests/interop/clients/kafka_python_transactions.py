@@ -4,7 +4,6 @@
 from kafka_python_base import VERSION, consumer, created_topic, producer, read, read_all, send_all
 
 # isort: split
-from typing import List
 
 import exactly_once
 from harness import case, expect_error, main, new_topic
@@ -60,11 +59,11 @@ def each_record_has_one_result_whatever_is_aborted() -> None:
         reader.seek(partition, 0)
         client.init_transactions()
 
-        def take(count: int) -> List[exactly_once.Pair]:
+        def take(count: int) -> list[exactly_once.Pair]:
             records = read(reader, min(count, exactly_once.RECORDS - reader.position(partition)))
             return [(record.key, record.value) for record in records]
 
-        def write(results: List[exactly_once.Pair]) -> None:
+        def write(results: list[exactly_once.Pair]) -> None:
             client.begin_transaction()
             for key, value in results:
                 client.send(sink, value, key, partition=0)

@@ -4,8 +4,6 @@ The program must be the first process of its own PID, mount and network namespac
 empty directory, and `klamm` is in the PATH.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil
@@ -13,8 +11,8 @@ import signal
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Iterator
 
 import harness
 
@@ -109,6 +107,6 @@ class Machine:
 def blocks(page: str) -> Iterator[tuple[str, str, str]]:
     """The text before each code block of a page of the manual, the block's language, and its text."""
     parts = (REPOSITORY / "docs" / page).read_text().split("```")
-    for before, block in zip(parts[::2], parts[1::2]):
+    for before, block in zip(parts[:-1:2], parts[1::2], strict=True):
         language, text = block.split("\n", 1)
         yield before, language, text

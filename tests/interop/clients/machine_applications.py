@@ -3,8 +3,6 @@
 The steps of the Dockerfile run on a machine of their own. The settings are those that the applications' Compose files give their broker.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

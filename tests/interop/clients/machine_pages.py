@@ -4,16 +4,14 @@
 * Other blocks are saved under the last name in backticks before them.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil
 import socket
 import ssl
 import sys
+from collections.abc import Callable
 from pathlib import Path
-from typing import Callable
 
 from harness import case
 from kafka import KafkaConsumer, KafkaProducer
@@ -37,9 +35,8 @@ def follow(machine: Machine, page: str, run: Callable[[str], str] | None = None,
 
 
 def check_strictly(authority: Path, name: str, port: int) -> None:
-    """As Python does since 3.13."""
+    """Python's default context has `VERIFY_X509_STRICT`."""
     context = ssl.create_default_context(cafile=authority)
-    context.verify_flags |= ssl.VERIFY_X509_STRICT
     context.wrap_socket(socket.create_connection(("127.0.0.1", port)), server_hostname=name).close()
 
 

@@ -11,7 +11,7 @@ import os
 import sys
 import threading
 import traceback
-from typing import Callable, Deque, Dict, Optional, Set, Tuple
+from collections.abc import Callable
 
 # Each has three partitions. Only those of `logs` have no other replica.
 ORDERS, LOGS, COPIES = "orders", "logs", "copies"
@@ -24,7 +24,7 @@ SESSION_MS = 10000
 # A reader without a record for so long prints its threads and the end of its log.
 STALL_SECONDS = 45
 
-Place = Tuple[str, int]
+Place = tuple[str, int]
 FINISH = threading.Event()
 
 
@@ -34,7 +34,7 @@ class RecentLog(logging.Handler):
     def __init__(self) -> None:
         super().__init__()
         self.setFormatter(logging.Formatter("%(asctime)s %(name)s %(message)s"))
-        self.lines: Deque[str] = collections.deque(maxlen=60)
+        self.lines: collections.deque[str] = collections.deque(maxlen=60)
         self.progress = threading.Event()
 
     def emit(self, record: logging.LogRecord) -> None:
@@ -54,9 +54,9 @@ class Ledger:
         self.log = RecentLog()
         logging.basicConfig(level="INFO", handlers=[self.log])
         threading.Thread(target=self.log.print_at_stall, daemon=True).start()
-        self.last: Dict[Place, Tuple[int, int]] = {}
+        self.last: dict[Place, tuple[int, int]] = {}
         # The acknowledged commit, and all attempts since. −1 stands for none.
-        self.commits: Dict[Place, Set[int]] = {}
+        self.commits: dict[Place, set[int]] = {}
 
     def read(self, place: Place, offset: int, number: int) -> None:
         """A record may come again, because a commit has failed or librdkafka has written it twice."""
@@ -72,7 +72,7 @@ class Ledger:
     def acknowledge(self, place: Place, offset: int) -> None:
         self.commits[place] = {offset}
 
-    def compare(self, place: Place, stored: Optional[int]) -> None:
+    def compare(self, place: Place, stored: int | None) -> None:
         offset, expected = -1 if stored is None else max(stored, -1), self.commits.get(place, {-1})
         assert offset in expected, "%r: the commit %r came back as %d" % (place, expected, offset)
 
@@ -86,7 +86,7 @@ def report(steps: int) -> None:
     print("done %d" % steps, flush=True)
 
 
-def run(roles: Dict[str, Callable[[str], None]]) -> None:
+def run(roles: dict[str, Callable[[str], None]]) -> None:
     def await_end() -> None:
         sys.stdin.read()
         FINISH.set()

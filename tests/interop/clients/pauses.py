@@ -6,7 +6,7 @@
 import os
 import sys
 import threading
-from typing import Callable
+from collections.abc import Callable
 
 SERVERS, TOPIC = sys.argv[1:3]
 PARTITIONS = int(sys.argv[3])

@@ -45,27 +45,27 @@ fn kafka_python_2_3_administers_topics() {
 
 #[test]
 fn kafka_python_3_produces() {
-    run_cases("kafka-python-3.0.12", "kafka_python_producer");
+    run_cases("kafka-python-3", "kafka_python_producer");
 }
 
 #[test]
 fn kafka_python_3_consumes() {
-    run_cases("kafka-python-3.0.12", "kafka_python_consumer");
+    run_cases("kafka-python-3", "kafka_python_consumer");
 }
 
 #[test]
 fn kafka_python_3_consumes_in_groups() {
-    run_cases("kafka-python-3.0.12", "kafka_python_groups");
+    run_cases("kafka-python-3", "kafka_python_groups");
 }
 
 #[test]
 fn kafka_python_3_administers_topics() {
-    run_cases("kafka-python-3.0.12", "kafka_python_admin");
+    run_cases("kafka-python-3", "kafka_python_admin");
 }
 
 #[test]
 fn kafka_python_3_has_a_command_line() {
-    run_cases("kafka-python-3.0.12", "kafka_python_cli");
+    run_cases("kafka-python-3", "kafka_python_cli");
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn kafka_python_2_3_writes_in_transactions() {
 
 #[test]
 fn kafka_python_3_writes_in_transactions() {
-    run_cases("kafka-python-3.0.12", "kafka_python_transactions");
+    run_cases("kafka-python-3", "kafka_python_transactions");
 }
 
 #[test]

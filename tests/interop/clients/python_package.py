@@ -1,7 +1,5 @@
 """What the Python package does for a test suite; run by pytest where its wheel is installed, by tests/interop/clients/package.rs."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

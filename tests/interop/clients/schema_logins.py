@@ -3,8 +3,6 @@
     schema_logins.py URL DIRECTORY   the directory has the certificates and the token of a secured broker
 """
 
-from __future__ import annotations
-
 import pathlib
 import sys
 from typing import Any

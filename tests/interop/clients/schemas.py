@@ -4,8 +4,6 @@
     schemas.py REGISTRY BROKERS read    checks that the second record of each topic equals the first
 """
 
-from __future__ import annotations
-
 import datetime
 import decimal
 import json
@@ -42,7 +40,7 @@ AVRO_ORDER = {
     "id": -9007199254740993,
     "customer": {"name": "Zoë"},
     "total": decimal.Decimal("-120.50"),
-    "at": datetime.datetime(2026, 12, 24, 18, 30, 0, 250000, tzinfo=datetime.timezone.utc),
+    "at": datetime.datetime(2026, 12, 24, 18, 30, 0, 250000, tzinfo=datetime.UTC),
     "day": datetime.date(2026, 12, 24),
     "state": "PAID",
     "note": "gift",

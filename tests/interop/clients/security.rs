@@ -53,7 +53,7 @@ fn kafka_python_2_3_logs_in() {
 
 #[test]
 fn kafka_python_3_logs_in() {
-    run_python("kafka-python-3.0.12", "kafka_python_security");
+    run_python("kafka-python-3", "kafka_python_security");
 }
 
 #[test]

@@ -20,7 +20,7 @@ if __name__ == "__main__":
             print("keep", flush=True)
             sys.stdin.read()
             break
-        for message, value in zip(messages, values):
+        for message, value in zip(messages, values, strict=True):
             member.acknowledge(message, AcknowledgeType.REJECT if value.startswith("reject") else AcknowledgeType.ACCEPT)
         if messages:
             member.commit_sync(20)

@@ -4,8 +4,8 @@ import os
 import sys
 import threading
 import traceback
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Callable, Dict
 
 # No timeout of a client may end before that of the test.
 TIMEOUT_MS = 600_000
@@ -28,8 +28,8 @@ class Task:
 Role = Callable[[Task], None]
 
 
-def run(roles: Dict[str, Role]) -> None:
-    tasks: Dict[str, Task] = {}
+def run(roles: dict[str, Role]) -> None:
+    tasks: dict[str, Task] = {}
     for line in sys.stdin:
         role, name, *arguments = line.split()
         if role == "finish":

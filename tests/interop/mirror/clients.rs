@@ -51,7 +51,7 @@ impl Library {
         let mut command = match self {
             Library::Java => Tools::gather_version(RELEASE).program("Switch"),
             Library::Librdkafka => program_in("confluent-kafka", "confluent_kafka_switch"),
-            Library::KafkaPython => program_in("kafka-python-3.0.12", "kafka_python_switch"),
+            Library::KafkaPython => program_in("kafka-python-3", "kafka_python_switch"),
             Library::FranzGo => {
                 let mut command = Command::new(go::program());
                 command.arg("switch");

@@ -12,7 +12,7 @@ use crate::support::random::Random;
 use crate::support::requests::{Topic, commit_request, text};
 
 const LIBRDKAFKA: (&str, &str) = ("confluent-kafka", "confluent_kafka_days");
-const KAFKA_PYTHON: (&str, &str) = ("kafka-python-3.0.12", "kafka_python_days");
+const KAFKA_PYTHON: (&str, &str) = ("kafka-python-3", "kafka_python_days");
 /// The groups that read both topics. The group `copy` reads only the orders.
 const GROUPS: [&str; 4] = ["librdkafka-member", "librdkafka-job", "kafka-python-member", "kafka-python-job"];
 /// Its client names leader epoch 0 in each commit, as sarama 1.41 does.

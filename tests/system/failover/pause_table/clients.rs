@@ -71,7 +71,7 @@ impl Library {
                 command.arg("pauses");
                 command
             }
-            Library::KafkaPython => python::program_in("kafka-python-3.0.12", "kafka_python_pauses"),
+            Library::KafkaPython => python::program_in("kafka-python-3", "kafka_python_pauses"),
         }
     }
 
