@@ -3,8 +3,7 @@
 import assert from "node:assert/strict";
 import { Admin, Consumer, Producer, stringDeserializers, stringSerializers } from "@platformatic/kafka";
 
-// zstd needs a later release of Node.
-const CODECS = /** @type {const} */ (["none", "gzip", "snappy", "lz4"]);
+const CODECS = /** @type {const} */ (["none", "gzip", "snappy", "lz4", "zstd"]);
 // More than the broker checks at the start of a connection.
 const BATCHES = 40;
 const RECORDS_PER_BATCH = 10;
