@@ -12,14 +12,17 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with: { python-version-file: .python-version }
+      - run: rustup default 1.100
       - name: Compare the tag with the version
         if: github.event_name == 'push'
         run: test "$GITHUB_REF_NAME" = "v$(cargo pkgid | sed 's/.*[#@]//')"
       - run: sudo apt-get update && sudo apt-get install --yes qemu-user gcc-mingw-w64-x86-64-win32
       - run: sudo sysctl -w net.ipv4.tcp_congestion_control=reno
       - run: config/release/build
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: { name: packages, path: target/packages, if-no-files-found: error }
 
   install:
@@ -31,11 +34,11 @@ jobs:
     runs-on: ${{ matrix.system }}
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with: { name: packages, path: packages }
-      - uses: actions/setup-python@v5
-        with: { python-version: "3.13" }
+      - uses: actions/setup-python@v7
+        with: { python-version: "3.15" }
       - run: python config/release/install.py packages --system
 
   publish:
@@ -50,11 +53,11 @@ jobs:
     env:
       GH_TOKEN: ${{ github.token }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with: { name: packages, path: packages }
-      - uses: docker/setup-qemu-action@v3
-      - uses: docker/setup-buildx-action@v3
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
       - name: Publish the images
         run: |
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"

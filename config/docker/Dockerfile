@@ -1,7 +1,7 @@
 # Two images that can replace Apache Kafka's:
 #   for production: docker build -f config/docker/Dockerfile -t klamm .
 #   for tests:      docker build -f config/docker/Dockerfile --target test -t klamm:8.0.0 .
-FROM rust:1-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 WORKDIR /source
 COPY Cargo.toml Cargo.lock ./
 COPY benches benches
@@ -18,7 +18,7 @@ COPY --from=build /source/target/dist/klamm /$TARGETARCH/
 # The broker can write only to directories for data, so the root file system may be read-only.
 FROM debian:bookworm-slim AS production
 # For buckets and identity providers.
-COPY --from=rust:1-slim-bookworm /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=rust:1.100-slim-bookworm /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 RUN useradd --uid 1000 --gid 0 --no-create-home klamm
 ARG TARGETARCH
 COPY --from=program /$TARGETARCH/klamm /usr/local/bin/
