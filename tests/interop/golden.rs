@@ -49,8 +49,7 @@ fn print(tools: &Tools, arguments: &[&str]) -> Vec<String> {
 }
 
 fn run(tools: &Tools, program: &str, arguments: &[&str]) -> Vec<String> {
-    let source = folder().join(program).display().to_string();
-    let printed = tools.run(&source, arguments, "").expect_success(program);
+    let printed = tools.run_source(&folder().join(program), arguments).expect_success(program);
     printed.lines().map(str::to_owned).collect()
 }
 

@@ -62,7 +62,7 @@ public class ToolSession {
         while (true) {
             try {
                 new CountDownLatch(1).await();
-            } catch (InterruptedException nobodyMeansIt) {
+            } catch (InterruptedException _) {
                 // The thread is a daemon: it ends with the machine.
             }
         }

@@ -1,7 +1,7 @@
 //! The tests for Java, Node and Go in `docs/guide/brokers-for-tests.md`, run as a user who pastes them would.
 
 use crate::external::java::Tools;
-use crate::external::{kept, require};
+use crate::external::{kept, require_toolchain};
 use crate::support::process::run;
 use std::fs;
 use std::path::Path;
@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 const KAFKAJS: &str = "kafkajs@2.2.4";
-const JUNIT: &str = "org.junit.platform:junit-platform-console-standalone:1.11.4";
+const JUNIT: &str = "org.junit.platform:junit-platform-console-standalone:6.1.3";
 
 /// Creates a folder with the last example in this language.
 fn paste(language: &str, file: &str) -> TempDir {
@@ -47,7 +47,7 @@ fn the_example_for_junit_passes() {
 
 #[test]
 fn the_example_for_node_passes() {
-    require("npm", "npm");
+    require_toolchain("npm");
     let packages = kept::folder("node", "kafkajs", KAFKAJS, |folder| {
         let mut npm = Command::new("npm");
         npm.args(["install", "--no-audit", "--ignore-scripts", KAFKAJS, "--prefix"]).arg(folder);

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::external::audit::Audited;
-use crate::external::{kept, require};
+use crate::external::{kept, require_toolchain};
 use crate::support::process::run;
 
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
@@ -14,7 +14,7 @@ const PROGRAM: &str = "platformatic.mjs";
 
 #[test]
 fn platformatic_kafka_produces_with_every_codec_and_consumes_in_a_group() {
-    require("npm", "npm");
+    require_toolchain("npm");
     let source = kept::client_files().join("node");
     // Node looks for packages beside the program, so it is installed with them.
     let files = ["package.json", "package-lock.json", PROGRAM];

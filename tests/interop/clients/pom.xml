@@ -20,7 +20,7 @@
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>${kafka.version}</version></dependency>
     <!-- kafka-configs is in the broker's own jar -->
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>${kafka.version}</version></dependency>
-    <!-- the tools log through slf4j; without a back end they would warn on standard error -->
+    <!-- the tools log through slf4j; without a back end they would warn on standard error. Kafka's slf4j-api is 1.7 -->
     <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-nop</artifactId><version>1.7.36</version></dependency>
   </dependencies>
   <profiles>

@@ -1,7 +1,7 @@
 //! Chromium at the console. The Python programs `tests/interop/clients/browser_*.py` have the cases.
 
 use crate::external::python::program_in;
-use crate::external::{kept, require};
+use crate::external::{kept, require, require_toolchain};
 use crate::support::console::start;
 use crate::support::process::run;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 const AUTHORIZER: &str = r#""authorizer.class.name" = "org.apache.kafka.metadata.authorizer.StandardAuthorizer""#;
 /// The checker of accessibility. It has no dependencies.
-const AXE: &str = "axe-core@4.14.1";
+const AXE: &str = "axe-core@4.14.2";
 
 #[test]
 fn operators_can_use_every_form_in_a_browser() {
@@ -30,7 +30,7 @@ fn make_the_screenshots() {
 
 fn browse(program: &str, timeout: Duration) {
     require("chromedriver", "chromium-driver");
-    require("npm", "npm");
+    require_toolchain("npm");
     let mut command = program_in("browser", program);
     let (broker, _) = start(&format!(
         "[kafka]\n{AUTHORIZER}\n\"super.users\" = \"User:ANONYMOUS\"\n\"group.initial.rebalance.delay.ms\" = 0"

@@ -11,13 +11,13 @@ use tempfile::TempDir;
 
 use super::proxy::exchange;
 use super::waits::{TIMEOUT, wait_until};
-use crate::external::{conda, kept, require};
+use crate::external::{conda, kept, require_toolchain};
 use crate::support::certificates::Authority;
 use crate::support::cluster::{Process, open_log, reserve_address};
 use crate::support::process::run;
 
 const MINIO: &str = "minio-server=2025.01.20.14.49.07";
-const AZURITE: &str = "azurite@3.35.0";
+const AZURITE: &str = "azurite@3.38.0";
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
 /// That of the bucket, and of Azure's account.
 const NAME: &str = "klamm";
@@ -58,7 +58,7 @@ impl Server {
     }
 
     pub fn azurite() -> Server {
-        require("npm", "npm");
+        require_toolchain("npm");
         let installed = kept::folder("node", "azurite", AZURITE, |folder| {
             let mut npm = Command::new("npm");
             npm.args([

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use super::{kept, require};
+use super::{kept, require_toolchain};
 use crate::support::process::run;
 
 const APICURIO: &str = "2.3.1.Final";
@@ -21,8 +21,8 @@ pub struct Apicurio {
 
 impl Apicurio {
     pub fn start() -> Apicurio {
-        require("javac", "default-jdk-headless");
-        require("mvn", "maven");
+        require_toolchain("javac");
+        require_toolchain("mvn");
         let name = format!("apicurio-registry-app-{APICURIO}");
         let installed = kept::folder("java", "apicurio", APICURIO, |folder| {
             let mut command = Command::new("mvn");

@@ -18,10 +18,10 @@ const ARCHIVE: &str = "classes.jsa";
 /// Returns the archive for the jars in this folder, and makes it if necessary.
 pub fn of(version: &str, jars: &Path) -> PathBuf {
     let class_path = format!("{}/*", jars.display());
-    // An archive is valid for one build of Java, and for jars with the same paths and times.
+    // An archive is valid for one build of Java with the same options, and for jars with the same paths and times.
     let build = run(Command::new("java").arg("-fullversion"), b"", TIMEOUT).errors;
     let downloaded = jars.metadata().and_then(|found| found.modified()).expect("the jars exist");
-    let recipe = format!("{build}{class_path}\n{downloaded:?}");
+    let recipe = format!("{build}{:?}\n{downloaded:?}", java(&class_path));
     kept::folder("java", &format!("classes-{version}"), &recipe, |folder| {
         fs::write(folder.join("all.list"), loaded_classes(&class_path, folder)).expect("the list can be written");
         let mut dump = java(&class_path);
@@ -57,7 +57,7 @@ fn loaded_classes(class_path: &str, folder: &Path) -> String {
     node.wait().expect("the process can be awaited");
     let read = |main_class| fs::read_to_string(folder.join(format!("{main_class}.list"))).expect("java wrote a list");
     let lists = [tool, server].map(read).concat();
-    // The kill may have cut the last line. Newer releases of Java number the classes, in each list from 0.
+    // The kill may have cut the last line. Java numbers the classes, in each list from 0.
     let lines = lists.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n'));
     lines.flat_map(|line| [line.split_once(" id: ").map_or(line, |(name, _)| name), "\n"]).collect()
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use super::{kept, require};
+use super::{kept, require_toolchain};
 use crate::support::process::run;
 
 const BUILD_TIMEOUT: Duration = Duration::from_secs(600);
@@ -24,7 +24,7 @@ const FILES: [&str; 11] = [
 
 /// Returns the compiled program.
 pub fn program() -> PathBuf {
-    require("go", "golang-go");
+    require_toolchain("go");
     let source = kept::client_files().join("go");
     let version = run(Command::new("go").arg("version"), b"", BUILD_TIMEOUT).expect_success("go version");
     let texts = FILES.map(|file| std::fs::read_to_string(source.join(file)).expect("the file is in the repository"));

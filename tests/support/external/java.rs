@@ -9,14 +9,14 @@ use std::sync::Mutex;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use super::{class_archive, kept, require};
+use super::{class_archive, kept, require_toolchain};
 use crate::support::broker::Broker;
 use crate::support::process::{Finished, run};
 
 const GATHER_TIMEOUT: Duration = Duration::from_secs(900);
 const TOOL_TIMEOUT: Duration = Duration::from_secs(60);
 const SESSION: &str = "ToolSession";
-/// The release in `pom.xml`.
+/// The release in `pom.xml`. It is the one before Klamm's, so that the tests also cover older tools and clients.
 const VERSION: &str = "4.3.0";
 
 /// Apache Kafka's programs, ready to run.
@@ -56,6 +56,11 @@ impl Tools {
         run(self.command(main_class).args(arguments), input.as_bytes(), TOOL_TIMEOUT)
     }
 
+    /// Runs a Java source file. The compiler needs modules that the archive of classes lacks, and Java would report that on standard output.
+    pub fn run_source(&self, source: &Path, arguments: &[&str]) -> Finished {
+        run(java(&self.class_path()).arg(source).args(arguments), b"", TOOL_TIMEOUT)
+    }
+
     /// The command that runs this main class.
     pub fn command(&self, main_class: &str) -> Command {
         self.command_with(&self.class_path(), main_class)
@@ -86,7 +91,7 @@ impl Tools {
         let archives = self.class_path();
         let classes = kept::folder("java", name, &recipe, |folder| {
             let mut command = Command::new("javac");
-            command.args(["-cp", &archives, "-d"]).arg(folder).arg(&source);
+            command.args(["--release", "25", "-cp", &archives, "-d"]).arg(folder).arg(&source);
             run(&mut command, b"", TOOL_TIMEOUT).expect_success("javac");
         });
         self.command_with(&format!("{archives}:{}", classes.display()), name)
@@ -158,8 +163,8 @@ impl Drop for Session<'_> {
 
 /// Returns `target/java/<name>`, with the jars of this Maven project for this release of Apache Kafka.
 pub(super) fn download(project: &Path, version: &str, name: &str) -> PathBuf {
-    require("javac", "default-jdk-headless");
-    require("mvn", "maven");
+    require_toolchain("javac");
+    require_toolchain("mvn");
     let recipe = std::fs::read_to_string(project).expect("the project file is in the repository");
     kept::folder("java", name, &recipe, |folder| {
         let mut command = Command::new("mvn");
@@ -187,6 +192,9 @@ fn read_answer(from: &mut impl BufRead) -> Option<Finished> {
 /// Options for a small virtual machine that starts quickly: these programs run for seconds.
 pub fn java(class_path: &str) -> Command {
     let mut command = Command::new("java");
-    command.args(["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", class_path]);
+    command.args(["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
+    // Kafka's codecs and RocksDB need both. Otherwise Java warns on standard error, which tests compare.
+    command.args(["--enable-native-access=ALL-UNNAMED", "--sun-misc-unsafe-memory-access=allow"]);
+    command.args(["-cp", class_path]);
     command
 }

@@ -22,6 +22,18 @@ use std::env;
 /// Fails unless the program is in the `PATH`. `package` is its package in Debian.
 #[track_caller]
 pub fn require(program: &str, package: &str) {
-    let is_installed = env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|at| at.join(program).is_file());
-    assert!(is_installed, "this test needs `{program}`; on Debian or Ubuntu, run: sudo apt-get install {package}");
+    assert!(
+        is_installed(program),
+        "this test needs `{program}`; on Debian or Ubuntu, run: sudo apt-get install {package}"
+    );
+}
+
+/// Like [`require`], for a program of Java, Maven, Python, Go or Node. Debian's packages of these are too old.
+#[track_caller]
+pub fn require_toolchain(program: &str) {
+    assert!(is_installed(program), "this test needs `{program}`; see docs/internals/testing.md#packages");
+}
+
+fn is_installed(program: &str) -> bool {
+    env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|at| at.join(program).is_file())
 }

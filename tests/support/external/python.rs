@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::audit::Audited;
-use super::{kept, require};
+use super::{kept, require_toolchain};
 use crate::support::broker::Broker;
 use crate::support::process::run;
 
@@ -36,7 +36,7 @@ pub fn program_in(environment: &str, program: &str) -> Command {
 
 /// Returns the environment of `requirements-<name>.txt`, installing it if necessary.
 pub fn environment_folder(name: &str) -> std::path::PathBuf {
-    require("python3", "python3-venv");
+    require_toolchain("python3");
     let requirements = kept::client_files().join(format!("requirements-{name}.txt"));
     let pinned = std::fs::read_to_string(&requirements).expect("the requirements file is in the repository");
     let version = run(Command::new("python3").arg("-VV"), b"", Duration::from_secs(10)).expect_success("python3 -VV");
@@ -47,10 +47,12 @@ pub fn environment_folder(name: &str) -> std::path::PathBuf {
 
 fn fill(folder: &Path, requirements: &Path) {
     run(Command::new("python3").args(["-m", "venv"]).arg(folder), b"", INSTALL_TIMEOUT)
-        .expect_success("python3 -m venv (on Debian it needs the package python3-venv)");
+        .expect_success("python3 -m venv");
     let mut install = Command::new(folder.join("bin/python"));
     install
-        .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-input", "-r"])
+        .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-input"])
+        // Without a wheel for this Python, pip would compile the package for minutes.
+        .args(["--only-binary=:all:", "-r"])
         .arg(requirements);
     run(&mut install, b"", INSTALL_TIMEOUT).expect_success("pip install");
 }
