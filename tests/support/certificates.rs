@@ -88,6 +88,8 @@ impl Authority {
         let mut params = CertificateParams::new(names).expect("these are names");
         params.distinguished_name = name(&[(DnType::CommonName, "broker")]);
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        // Python's default context rejects a certificate without it.
+        params.use_authority_key_identifier_extension = true;
         self.write(file, params, SystemTime::now() + days * DAY);
     }
 
