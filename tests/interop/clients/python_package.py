@@ -1,10 +1,10 @@
 """What the Python package does for a test suite; run by pytest where its wheel is installed, by tests/interop/clients/package.rs."""
 
 import os
-import select
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -202,14 +202,22 @@ os.kill(os.getpid(), signal.SIGKILL)
 """
 
 
+def is_running(process: int) -> bool:
+    """Reads /proc, because conda-forge's Python has no `os.pidfd_open`."""
+    try:
+        return "State:\tZ" not in Path(f"/proc/{process}/status").read_text()
+    except (FileNotFoundError, ProcessLookupError):
+        return False
+
+
 def test_a_broker_ends_with_a_process_that_is_killed() -> None:
     owner = subprocess.run([sys.executable, "-c", OWNER], stdout=subprocess.PIPE, timeout=20)
     broker, child = map(int, owner.stdout.split())
     try:
-        with os.fdopen(os.pidfd_open(broker)) as ended:
-            assert select.select([ended], [], [], 10)[0], "it goes on"
-    except ProcessLookupError:
-        pass  # It was quicker.
+        deadline = time.monotonic() + 10
+        while is_running(broker):
+            assert time.monotonic() < deadline, "it goes on"
+            time.sleep(0.02)
     finally:
         os.kill(child, signal.SIGKILL)
 
