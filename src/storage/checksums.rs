@@ -13,7 +13,7 @@
 //! | `segment OFFSET` and three times `BYTES:CRC` | length and CRC-32C of the beginnings of `.index`, `.timeindex` and `.txnindex` |
 //! | `crc32c CRC` | the checksum of the other lines |
 
-use crate::log::epochs::EpochStart;
+use crate::epochs::EpochStart;
 use crate::runtime::Disk;
 use crate::segment::Segment;
 use crate::segment::index_checksums::{IndexChecksums, Prefix};

@@ -15,16 +15,17 @@
 //! |---|---|
 //! | the parts of a log, and the order of its locks | `log/mod.rs` |
 //! | the path of a Produce | `log/appender.rs`, `segment/writer.rs` |
-//! | the path of a Fetch | `log/reader.rs`, `segment/reader.rs` |
+//! | the path of a Fetch | `log/reader.rs`, `log/segment_reader.rs` |
 //! | syncs and the recovery point | `log/sync.rs`, `log/sync_state.rs` |
-//! | one sync for many logs | `journal/mod.rs` |
+//! | one sync for many logs | `log/journal/mod.rs` |
 //! | what happens after a crash | `recovery.rs` |
 //! | retention and compaction | `log/retention.rs`, `cleaner/` |
 //! | damage inside segments | `damage/mod.rs` |
 //! | copying a running broker | `backup/mod.rs` |
 //! | what concerns all logs together | `directory/mod.rs` |
 //!
-//! `OwnFiles` limits how many segments keep their file open.
+//! The modules form layers, and each uses only those below it. From the bottom, the main ones are `layout`, `segment`, `producer`, `log`,
+//! `cleaner`, `damage` and `recovery`, `directory`, and the offline commands. `tests/offline/source/layers.rs` has the whole list.
 //!
 //! After a failed write or sync, a log goes offline. Klamm does not sync it again, because a second sync can succeed even though the kernel
 //! has dropped the data. A full disk at an append, or a lack of file descriptors, leaves the log online. After a crash, recovery
@@ -39,15 +40,14 @@ mod backup;
 mod checkpoint;
 mod checksums;
 mod cleaner;
-mod created_directories;
 mod damage;
 mod deletions;
 mod directory;
-mod epochs_mark;
+mod epochs;
 mod error;
 mod file_system;
 mod freeing;
-mod journal;
+mod layout;
 mod log;
 mod metadata_log;
 mod migration;
@@ -58,7 +58,7 @@ mod recovery;
 mod reindex;
 mod segment;
 mod set_aside;
-mod shared;
+mod space;
 mod stray_files;
 #[cfg(test)]
 mod tests;
@@ -74,34 +74,33 @@ pub use backup::cluster::{ClusterAccess, NodeMetadata};
 pub use backup::signals::BackupSignal;
 pub use backup::{Backup, BackupTransactions, back_up};
 pub use cleaner::{CompactionBacklog, CompactionResult};
+pub use damage::SegmentCheck;
 pub use damage::download::Download;
 pub use damage::files::{Excerpt, LogFiles, ReadCursor};
 pub use damage::selection::{Selection, SourceKind};
 pub use damage::skip::UnknownOutcomes;
 pub use damage::survey::{Survey, UNKNOWN_END};
-pub use damage::{Damage, SegmentCheck};
-pub use directory::disk_reserve::DiskReserve;
-pub use directory::partition_directory::FoundPartition;
 pub use directory::provenance::{Completeness, CopyKind, Provenance};
 pub use directory::registration::{Registration, RegistrationFile};
+pub use directory::restore_mark::RestoreMark;
 pub use directory::seed::Seed;
-pub use directory::size_limit::SizeLimit;
 pub use directory::unreplayed::UnreplayedJournals;
 pub use directory::{DataDirectory, Truncated, Truncation};
 pub use error::{AppendError, Error, LogReadError};
 pub use freeing::free_in_steps;
-pub use journal::Journal;
-#[cfg(debug_assertions)]
-pub use journal::replay::replayed_segment;
+pub use layout::partition_directory::FoundPartition;
 pub use log::appender::Appender;
 pub use log::cleanable::Cleanable;
 pub use log::follower::FollowError;
+pub use log::journal::Journal;
+#[cfg(debug_assertions)]
+pub use log::journal::replay::replayed_segment;
+pub use log::known_damage::Damage;
 pub use log::leader_batch::{LeaderBatch, Outcome, TransactionRole};
 pub use log::positions::{Bound, Position, Positions};
 pub use log::read::{FoundRecord, LogRead, Minimum, Slice};
 pub use log::{ActiveProducer, Log};
 pub use metadata_log::quorum_state::{LogOrigin, MetadataOwner, QuorumStateFile, RecoveryPoint};
-pub use metadata_log::restore_mark::RestoreMark;
 pub use metadata_log::snapshots::MetadataSnapshots;
 pub use metadata_log::{MetadataLog, StoredMetadata};
 pub use migration::foreign::KafkaDirectory;
@@ -112,6 +111,8 @@ pub use producer::producers::{ProducerError, Verification};
 pub use producer::replay::ProducerReplay;
 pub use reindex::distrust_indexes;
 pub use set_aside::{SetAside, SetAsideChunk, SetAsideKind};
+pub use space::disk_reserve::DiskReserve;
+pub use space::size_limit::SizeLimit;
 pub use stray_files::StrayFiles;
 pub use tuning::{Allocation, Tuning};
 pub use usage::{DirectoryUsage, SegmentUsage};

@@ -85,21 +85,22 @@ pub(super) mod unsynced;
 
 use crate::checksums::{self, Checksums};
 use crate::config::LogConfig;
-use crate::damage::gaps;
-use crate::directory::provenance::LastStop;
+use crate::epochs::LeaderEpochs;
+use crate::layout::LastStop;
+use crate::layout::epochs_mark;
 use crate::log::Recovered;
-use crate::log::epochs::LeaderEpochs;
 use crate::log::tiered::NOT_TIERED;
 use crate::producer::aborted_transactions::AbortedTransaction;
 use crate::producer::producers::Producers;
 use crate::producer::snapshot;
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
+use crate::segment::gaps;
 use crate::segment::headers::Headers;
 use crate::segment::index_files::IndexFiles;
 use crate::segment::{self, Segment};
 use crate::types::{Offset, TopicPartition};
-use crate::{Error, checkpoint, epochs_mark};
+use crate::{Error, checkpoint};
 use aborted::Aborted;
 use directory::{Directory, Files};
 use scan::{ActiveSegment, ScanRules};
@@ -109,9 +110,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use synced_part::SyncedPart;
-
-/// A follower also leaves a gap between segments if only the end of its next batch is beyond an index. A batch has fewer than 2^25 records.
-pub(super) const WIDE_GAP_MIN: i64 = (1 << 31) - (1 << 25);
 
 /// The lines of one log in the directory's checkpoints.
 #[derive(Clone, Copy, Debug, Default)]
@@ -212,7 +210,7 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
     };
     let is_compacted = config.compaction.is_some() || checkpoints.cleaned.is_some();
     let was_refused = names.iter().any(|name| name == epochs_mark::FILE_NAME);
-    let has_epochs = || directory.join(crate::log::epochs::FILE_NAME).exists();
+    let has_epochs = || directory.join(crate::epochs::FILE_NAME).exists();
     let mut files = Files::select(names, disk, directory)?;
     if checkpoints.lacks_log_start {
         let oldest_record = files.bases.first().map_or(Offset::ZERO, |base| files.tiered_start.min(*base));

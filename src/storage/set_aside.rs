@@ -1,15 +1,21 @@
-//! Lists, reads and removes the records that were set aside: directories that end in `-stray`, and files that end in `.lost`.
+//! Names, lists, reads and removes the records that were set aside: directories that end in `-stray`, and files that end in `.lost`.
 
 use crate::checksums::Checksums;
-use crate::damage::gaps;
-use crate::damage::scanner::{Scanned, Scanner, Span};
-use crate::directory::partition_directory::{self, CLUSTER_METADATA, PENDING, STRAY, TRUNCATED, UNCOMMITTED};
-use crate::log::epochs::{self, EpochStart};
+use crate::epochs;
+use crate::epochs::EpochStart;
+use crate::layout::partition_directory;
+use crate::layout::partition_directory::TIERED;
+use crate::layout::partition_directory::{CLUSTER_METADATA, PENDING, STRAY, TRUNCATED, UNCOMMITTED};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::runtime::Disk;
+use crate::segment::gaps;
+use crate::segment::scanner::{Scanned, Scanner, Span};
+use crate::segment::stored::{last_batch, segment_files};
+use crate::system::FileExt;
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 use crate::{Error, checkpoint, segment};
 use serde::{Deserialize, Serialize};
+use std::fs::File;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
@@ -274,7 +280,7 @@ pub(crate) fn suffix_for(
     unclean_epoch: Option<LeaderEpoch>,
     otherwise: &'static str,
 ) -> &'static str {
-    let is_tiered = || directory.join(crate::log::tiered::FILE_NAME).exists();
+    let is_tiered = || directory.join(TIERED).exists();
     let may_be_missing =
         |unclean| last_epoch(directory).map_or(true, |last| last.map_or_else(is_tiered, |last| last < unclean));
     if unclean_epoch.is_some_and(may_be_missing) { TRUNCATED } else { otherwise }
@@ -285,34 +291,29 @@ pub(crate) fn last_epoch(directory: &Path) -> Result<Option<LeaderEpoch>, Error>
     Ok(last_batch(&segment_files(directory)?)?.map(|batch| batch.leader_epoch))
 }
 
-/// The segments in a directory, or a single file, with their first offsets.
-pub(crate) fn segment_files(path: &Path) -> Result<Vec<(Offset, PathBuf)>, Error> {
-    if path.is_file() {
-        let base = path.file_name().and_then(|name| segment::parse_file_name(name.to_str()?.get(..24)?, segment::LOG));
-        return Ok(Vec::from_iter(base.map(|base| (base, path.to_owned()))));
+/// Copies a part of a file to a new file durably, before it is cut off.
+pub(crate) fn copy_part(disk: &Disk, from: &Path, part: Range<u64>, to: &Path) -> Result<(), Error> {
+    let source = File::open(from).map_err(Error::io("open", from))?;
+    let copy = disk.create(to).map_err(Error::io("create", to))?;
+    let mut position = part.start;
+    let mut block = Vec::new();
+    while position < part.end {
+        block.resize((CHUNK_BYTES as u64).min(part.end - position) as usize, 0);
+        source.read_exact_at(&mut block, position).map_err(Error::io("read", from))?;
+        disk.write_at(&copy, &block, position - part.start).map_err(Error::io("write", to))?;
+        position += block.len() as u64;
     }
-    let names = partition_directory::sorted_names(path)?;
-    Ok(names.iter().filter_map(|name| Some((segment::parse_file_name(name, segment::LOG)?, path.join(name)))).collect())
+    disk.sync_data(&copy).map_err(Error::io("sync", to))
 }
 
-/// The header of the last intact batch in these segments.
-pub(crate) fn last_batch(files: &[(Offset, PathBuf)]) -> Result<Option<BatchInfo>, Error> {
-    for (base, path) in files.iter().rev() {
-        let index = checkpoint::read_or_empty(&path.with_extension(segment::INDEX))?;
-        let indexed =
-            index.as_chunks::<8>().0.iter().map(|entry| u64::from_be_bytes(*entry) & u64::from(u32::MAX)).max();
-        for start in indexed.into_iter().chain([0]) {
-            let (mut scanner, mut last) = (Scanner::open(path, *base)?, None);
-            scanner.bytes.start = start;
-            while let Some(scanned) = scanner.next()? {
-                if let Scanned::Batch(_, batch) = scanned {
-                    last = Some(batch);
-                }
-            }
-            if last.is_some() {
-                return Ok(last);
-            }
-        }
-    }
-    Ok(None)
+/// `NAME.lost`, or `NAME.1.lost` and so on if that exists.
+pub(crate) fn free_name(path: &Path) -> PathBuf {
+    let name = |middle: String| {
+        let mut name = path.as_os_str().to_owned();
+        name.push(middle + segment::LOST);
+        PathBuf::from(name)
+    };
+    let numbered = (1_u32..).map(|number| format!(".{number}"));
+    let names = std::iter::once(String::new()).chain(numbered).map(name);
+    names.into_iter().find(|path| !path.exists()).expect("there are more numbers than files")
 }

@@ -1,6 +1,6 @@
 //! Counts the files and directories that were set aside in a data directory. They stay until an operator removes them.
 
-use crate::directory::partition_directory::{STRAY, TRUNCATED};
+use crate::layout::partition_directory::{STRAY, TRUNCATED};
 use crate::segment::LOST;
 use std::fs;
 use std::io;

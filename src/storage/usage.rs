@@ -2,12 +2,12 @@
 //!
 //! Files come and go meanwhile. One that cannot be read counts as empty.
 
-use crate::Log;
-use crate::directory::partition_directory::DELETE;
+use crate::layout::partition_directory::DELETE;
 use crate::log::segment_limits::milliseconds;
 use crate::segment::{self, DELETED, ENDINGS};
 use crate::system::allocated_bytes;
 use crate::types::{Offset, TimestampMs};
+use crate::{DiskReserve, Log};
 use std::collections::HashMap;
 use std::fs;
 use std::io;
@@ -45,11 +45,12 @@ struct SegmentFile {
 }
 
 impl DirectoryUsage {
-    /// Blocks on the disk.
-    pub(super) fn measure(path: &Path) -> DirectoryUsage {
+    /// Measures a directory that has a limit, and returns that too. Blocks on the disk.
+    pub fn measure(reserve: &DiskReserve) -> Option<(DirectoryUsage, u64)> {
+        let (path, max_bytes) = reserve.begin_measurement()?;
         let mut usage = DirectoryUsage::default();
         usage.add(path, None);
-        usage
+        Some((usage, max_bytes))
     }
 
     /// The segments of a log, oldest first. An empty one is left out.

@@ -34,15 +34,18 @@ mod transactions;
 pub use findings::{Finding, Severity, VerifierEvent, VerifierSummary};
 
 use crate::cleaner::swap;
-use crate::damage::gaps::Gaps;
 use crate::directory::boot::{self, BootRecord, Origin};
+use crate::directory::checkpoint_files;
 use crate::directory::properties::{self, FormattedBy, MetaProperties};
-use crate::directory::provenance::{LastStop, Provenance};
-use crate::directory::{checkpoint_files, lock, partition_directory};
-use crate::journal::replay::JournalContents;
+use crate::directory::provenance::Provenance;
+use crate::layout::LastStop;
+use crate::layout::epochs_mark;
+use crate::layout::{lock, partition_directory};
+use crate::log::journal::replay::JournalContents;
+use crate::segment::gaps::Gaps;
 use crate::system;
 use crate::types::{ClusterId, Offset, TopicId, TopicPartition};
-use crate::{Error, StoredMetadata, checkpoint, epochs_mark};
+use crate::{Error, StoredMetadata, checkpoint};
 use context::PartitionContext;
 use findings::{Reporter, reason};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -237,7 +240,8 @@ impl Verifier {
         let backup_end = self.offsets.backup_ends.get(topic_partition).copied();
         let context = PartitionContext {
             backup_end,
-            epochs_show_start: backup_end.is_some() || epochs_mark::holds(&self.path, self.provenance),
+            epochs_show_start: backup_end.is_some()
+                || checkpoint_files::has_current_epochs(&self.path, self.provenance),
             topic_partition,
             directory,
             last_stop,

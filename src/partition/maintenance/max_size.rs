@@ -110,7 +110,7 @@ impl SizeReport {
 impl Maintenance {
     /// Runs a round, if there is a limit. Blocks on the disk.
     pub(super) fn limit_size(&self) {
-        let Some((usage, max_bytes)) = self.partitions.reserve.measure() else { return };
+        let Some((usage, max_bytes)) = DirectoryUsage::measure(&self.partitions.reserve) else { return };
         let (limit, percent) = (self.partitions.reserve.size_limit(), max_bytes / 100);
         let survey = self.survey(&usage);
         let spared_bytes = usage.bytes.saturating_sub(survey.removable.bytes() + survey.unsettled_bytes);

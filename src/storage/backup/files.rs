@@ -6,7 +6,8 @@
 use super::PAUSE;
 use super::segment_end::SegmentEnd;
 use crate::damage::exchange;
-use crate::directory::{partition_directory, properties};
+use crate::directory::properties;
+use crate::layout::partition_directory;
 use crate::metadata_log::synced_end;
 use crate::record::BatchInfo;
 use crate::runtime::{Disk, is_disk_full};

@@ -22,11 +22,12 @@ pub(super) mod signals;
 mod transactions;
 
 use crate::directory::boot::{self, BootRecord, Origin};
-use crate::directory::lock;
-use crate::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::directory::provenance::Provenance;
 use crate::directory::unreplayed::needed_journal;
+use crate::layout::lock;
+use crate::layout::partition_directory;
+use crate::layout::partition_directory::CLUSTER_METADATA;
 use crate::metadata_log::directory;
 use crate::metadata_log::synced_end::{self, SyncedEndFile};
 use crate::runtime::Disk;

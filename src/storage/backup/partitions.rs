@@ -6,18 +6,22 @@
 //! * a pass takes the transactions first, and committed offsets before the records that they refer to. So no group is ahead of its topics.
 
 use super::files::{CopiedFiles, OpenFiles, create_folder};
-use crate::damage::scanner::{Scanned, Scanner};
+use crate::Error;
 use crate::directory::boot;
 use crate::directory::checkpoint_files::{self, CheckpointFiles, Lines, LogStartsFile};
-use crate::directory::partition_directory::{self, CLUSTER_METADATA};
-use crate::directory::provenance::{LastStop, Provenance};
-use crate::log::epochs::{self, LeaderEpochs};
-use crate::log::tiered;
+use crate::directory::provenance::Provenance;
+use crate::epochs;
+use crate::epochs::LeaderEpochs;
+use crate::layout::LastStop;
+use crate::layout::epochs_mark;
+use crate::layout::partition_directory;
+use crate::layout::partition_directory::CLUSTER_METADATA;
+use crate::layout::partition_directory::TIERED;
 use crate::runtime::Disk;
-use crate::set_aside::segment_files;
+use crate::segment::scanner::{Scanned, Scanner};
+use crate::segment::stored::segment_files;
 use crate::system::FileStatus;
 use crate::types::{Offset, TRANSACTIONS_TOPIC, TopicId, TopicPartition};
-use crate::{Error, epochs_mark};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -96,7 +100,7 @@ impl<'a> CopiedPartitions<'a> {
             self.checkpoints.clear_synced_ends();
         }
         let is_complete = is_backup || !source.may_lack_records();
-        let has_current_epochs = epochs_mark::holds(self.from, source);
+        let has_current_epochs = checkpoint_files::has_current_epochs(self.from, source);
         for (name, copy) in self.logs.iter().filter(|(name, _)| !failed.contains_key(name)) {
             let lines = self.checkpoints.lines(name);
             if !has_current_epochs && lines.backup_end.is_none() {
@@ -177,7 +181,7 @@ impl Topics {
 /// Lets the leader epochs begin at the first segment, as recovery would.
 fn trim_epochs(disk: &Disk, directory: &Path) -> Result<(), Error> {
     if let Some((first, _)) = segment_files(directory)?.first()
-        && !directory.join(tiered::FILE_NAME).exists()
+        && !directory.join(TIERED).exists()
         && !epochs_mark::exists(directory)
         && let Ok(mut epochs) = LeaderEpochs::open(disk, directory.join(epochs::FILE_NAME))
     {

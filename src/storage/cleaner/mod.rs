@@ -25,11 +25,11 @@ mod throttle;
 
 use crate::Error;
 use crate::config::{CleanerLimits, Compaction};
-use crate::damage::gaps::Gaps;
 use crate::log::Log;
 use crate::log::cleanable::Cleanable;
 use crate::log::segment_limits::{milliseconds, segment_bytes};
 use crate::log::segment_list::index_of;
+use crate::segment::gaps::Gaps;
 use crate::segment::headers::Headers;
 use crate::segment::index;
 use crate::segment::{self, Segment};
@@ -148,7 +148,7 @@ impl Log {
         let now = now.min(cleanable.as_of);
         let Some(range) = self.cleanable(&compaction, cleanable.end, now)? else { return Ok(None) };
         let last = range.segments[range.segments.len() - 1].base_offset;
-        crate::Journal::new(&self.shared).release((self.topic_id(), self.topic_partition.partition), last.plus(1))?;
+        self.journal.release((self.topic_id(), self.topic_partition.partition), last.plus(1))?;
         let start = range.segments[0].base_offset;
         match self.clean_range(range, &compaction, limits, now) {
             // Retention has deleted a segment.

@@ -12,7 +12,7 @@
 //! Readers continue with the old segments. Before the names change their meaning, each old segment opens its file and loads its index
 //! ([`Segment::keep_readable`]). Source: Kafka's `LocalLog.replaceSegments`, `LogLoader`.
 
-use crate::directory::partition_directory;
+use crate::layout::partition_directory;
 use crate::log::Log;
 use crate::producer::aborted_transactions::write_index;
 use crate::runtime::Disk;

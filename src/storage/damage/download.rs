@@ -1,9 +1,9 @@
 //! A copy of any size on its way into a damaged log.
 
 use super::files::LogFiles;
-use super::scanner::Scanner;
 use super::selection::Selection;
 use crate::runtime::Disk;
+use crate::segment::scanner::Scanner;
 use crate::types::Offset;
 use crate::{Error, checkpoint, segment};
 use std::fs::File;

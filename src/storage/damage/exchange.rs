@@ -3,7 +3,7 @@
 //! The new files end in `.repaired.tmp`, so recovery removes them. But once `klamm.repair` exists, it completes the exchange instead: it
 //! removes the files that are listed there, and renames the new ones.
 
-use crate::directory::partition_directory;
+use crate::layout::partition_directory;
 use crate::runtime::Disk;
 use crate::{Error, checkpoint};
 use std::collections::BTreeSet;

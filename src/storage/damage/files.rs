@@ -1,11 +1,12 @@
 //! Reads the files of a log without opening it.
 
-use super::scanner::{Scanned, Scanner, Span};
 use crate::checksums::Checksums;
-use crate::directory::partition_directory;
-use crate::log::epochs::{self, EpochStart};
+use crate::epochs;
+use crate::epochs::EpochStart;
+use crate::layout::partition_directory;
 use crate::record::BatchInfo;
 use crate::runtime::Disk;
+use crate::segment::scanner::{Scanned, Scanner, Span};
 use crate::types::Offset;
 use crate::{Error, SetAside, segment};
 use serde::{Deserialize, Serialize};
@@ -127,7 +128,7 @@ impl LogFiles {
     #[must_use]
     pub fn of_set_aside(self, aside: &SetAside) -> LogFiles {
         let directory = self.directory.with_file_name(&aside.name);
-        let cleaned = super::gaps::exist(&directory).then_some(Offset::ZERO);
+        let cleaned = crate::segment::gaps::exist(&directory).then_some(Offset::ZERO);
         LogFiles { directory, cleaned, known_end: Offset::ZERO, recovery_point: Offset::ZERO, ..self }
     }
 

@@ -1,10 +1,10 @@
 //! What the bytes of a damaged span still prove about it.
 
-use super::scanner::{
-    CHECKSUMMED_FROM, CRC_AT, LAST_OFFSET_DELTA_AT, LENGTH_AT, MAGIC_AT, RECORD_COUNT_AT, Scanner, Span,
-};
 use crate::Error;
 use crate::record::{BatchView, EndMarker, HEADER_BYTES};
+use crate::segment::scanner::{
+    CHECKSUMMED_FROM, CRC_AT, LAST_OFFSET_DELTA_AT, LENGTH_AT, MAGIC_AT, RECORD_COUNT_AT, Scanner, Span,
+};
 use crate::types::ProducerId;
 use bytes::Buf;
 use std::ops::RangeInclusive;

@@ -1,11 +1,11 @@
 //! Overwrites damage with a good copy, in an open log or in one that does not open. No batch changes its position.
 
-use super::Damage;
 use super::files::LogFiles;
-use super::scanner::Scanner;
 use super::survey::UNKNOWN_END;
+use crate::log::known_damage::Damage;
 use crate::record::{BatchInfo, BatchView};
 use crate::runtime::Disk;
+use crate::segment::scanner::Scanner;
 use crate::{Error, Log, checkpoint, segment};
 use std::ops::Range;
 use std::path::Path;

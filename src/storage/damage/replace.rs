@@ -9,18 +9,20 @@
 use super::download::Download;
 use super::exchange::{self, staged};
 use super::files::{Layout, LogFiles};
-use super::gaps::Gaps;
-use super::scanner::{Scanned, Scanner, Span};
 use super::selection::Purpose;
 use crate::checksums::{self, Checksums};
-use crate::log::epochs::epoch_at;
+use crate::epochs::epoch_at;
+use crate::layout::epochs_mark;
+use crate::log::known_damage;
 use crate::record::{BatchInfo, HEADER_BYTES, fillers};
-use crate::recovery::set_aside::free_name;
 use crate::runtime::logging::warn;
+use crate::segment::gaps::Gaps;
 use crate::segment::index::relative;
 use crate::segment::index_checksums::{IndexChecksums, Prefix};
+use crate::segment::scanner::{Scanned, Scanner, Span};
+use crate::set_aside::free_name;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
-use crate::{Error, checkpoint, epochs_mark, segment};
+use crate::{Error, checkpoint, segment};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::ops::Range;
@@ -79,9 +81,9 @@ impl LogFiles {
         self.keep_displaced(&layout, places.clone(), copy)?;
         self.stage_checksums(checksums, &output)?;
         if !output.damaged.is_empty() {
-            let mut lines = checkpoint::read_or_empty(&self.directory.join(super::FILE_NAME))?;
+            let mut lines = checkpoint::read_or_empty(&self.directory.join(known_damage::FILE_NAME))?;
             output.damaged.iter().for_each(|base| lines.extend(format!("{base}\n").bytes()));
-            self.stage(super::FILE_NAME, &lines)?;
+            self.stage(known_damage::FILE_NAME, &lines)?;
         }
         let files_of =
             |base: &Offset| [segment::LOG, segment::INDEX, segment::TIME_INDEX].map(|to| self.path(*base, to));

@@ -9,7 +9,7 @@
 //! A damaged log that was compacted beyond the intact part of each copy has no good copy, because they can have deleted keys. Nor has a log
 //! that lost its end, if the bucket was last written before a restore: it can have another history. A skip then needs `--force`.
 
-use crate::log::epochs::{EpochStart, epoch_at};
+use crate::epochs::{EpochStart, epoch_at};
 use crate::record::{BatchInfo, BatchView};
 use crate::types::Offset;
 use std::collections::BTreeSet;

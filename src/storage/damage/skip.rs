@@ -10,19 +10,21 @@
 //! A replica that was away during a forced skip may still have the records. It deletes those below the new log start, and can serve the
 //! later ones while it leads.
 
-use super::Damage;
 use super::files::{Layout, LogFiles};
 use super::remains::Remains;
-use super::scanner::{Scanned, Scanner, Span};
 use super::transactions::Transactions;
 use crate::checksums::Checksums;
 use crate::cleaner::swap::CLEANED;
-use crate::log::{epochs, tiered};
+use crate::epochs;
+use crate::layout::epochs_mark;
+use crate::layout::partition_directory::TIERED;
+use crate::log::known_damage::Damage;
 use crate::producer::snapshot;
 use crate::record::{BatchInfo, HEADER_BYTES, fillers};
-use crate::recovery::set_aside::free_name;
+use crate::segment::scanner::{Scanned, Scanner, Span};
+use crate::set_aside::free_name;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
-use crate::{Error, checkpoint, epochs_mark, segment};
+use crate::{Error, checkpoint, segment};
 use std::fs::File;
 use std::ops::Range;
 use std::path::Path;
@@ -91,7 +93,7 @@ impl LogFiles {
         let bases = &layout.bases;
         let has_snapshot = |at: &usize| snapshot::read(&self.path(bases[*at], segment::SNAPSHOT)).is_ok();
         context.transactions.lacks_first_snapshot =
-            self.directory.join(tiered::FILE_NAME).exists() && bases.first() > Some(&Offset::ZERO) && !has_snapshot(&0);
+            self.directory.join(TIERED).exists() && bases.first() > Some(&Offset::ZERO) && !has_snapshot(&0);
         context.transactions.unsynced_from = self.may_lack_unsynced.then_some(self.recovery_point);
         let (mut plan, mut unread) = (Vec::new(), 0);
         for (at, base) in bases.iter().enumerate() {

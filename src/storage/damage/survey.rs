@@ -5,14 +5,15 @@
 //!
 //! After a crash, nothing shows how many records a missing end of the log had. No copy is complete then, and only a skip opens the log.
 
-use super::Damage;
 use super::files::{Layout, LogFiles};
-use super::scanner::{CRC_AT, Scanned, Scanner, Span};
 use super::selection::{History, Purpose, Selection, SourceKind};
-use crate::log::epochs::epoch_at;
+use crate::epochs::epoch_at;
+use crate::layout::epochs_mark;
+use crate::log::known_damage::Damage;
 use crate::record::{BatchInfo, HEADER_BYTES};
+use crate::segment::scanner::{CRC_AT, Scanned, Scanner, Span};
 use crate::types::Offset;
-use crate::{Error, Log, epochs_mark};
+use crate::{Error, Log};
 use bytes::Buf;
 use std::collections::BTreeSet;
 use std::ops::Range;

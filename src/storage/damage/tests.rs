@@ -2,6 +2,7 @@ mod copies;
 
 use super::*;
 use crate::record::{BatchBuilder, BatchView, EndMarker, TransactionEnd};
+use crate::segment::gaps;
 use crate::tests::compaction::{LIMITS, clean};
 use crate::tests::{Disk, NOW, append, batch, bytes_of, commit_all, open_and_lead, partition};
 use crate::types::{LeaderEpoch, ProducerEpoch, ProducerId, Sequence};
@@ -11,7 +12,9 @@ use crate::{Bound, DataDirectory, Minimum, SetAside, UnknownOutcomes};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::fs;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
+use std::sync::atomic::Ordering;
 
 const END: i64 = 60;
 

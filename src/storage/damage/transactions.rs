@@ -5,11 +5,11 @@
 //! the outcome is only a guess. The same holds above the recovery point after a power failure, which can take the index's newest entries.
 
 use super::remains::Remains;
-use super::scanner::{Scanned, Scanner, Span};
 use crate::checksums::Checksums;
 use crate::producer::aborted_transactions::{AbortedTransaction, parse_index};
 use crate::producer::snapshot;
 use crate::record::{BatchInfo, EndMarker, TransactionEnd};
+use crate::segment::scanner::{Scanned, Scanner, Span};
 use crate::types::{Offset, ProducerEpoch, ProducerId};
 use crate::{Error, checkpoint, segment};
 use std::collections::BTreeMap;

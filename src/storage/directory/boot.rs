@@ -17,7 +17,7 @@
 //! In a plain copy without `.kafka_cleanshutdown`, a log that does not match its recovery point is checked from its start, unless it is
 //! listed as `killed`.
 
-use crate::directory::provenance::LastStop;
+use crate::layout::LastStop;
 use crate::original;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};

@@ -9,7 +9,9 @@
 //! Source: Kafka's `LogManager.checkpointLogRecoveryOffsets`.
 
 use super::boot::{self, BACKUP_ENDS, BootRecord};
+use super::provenance::Provenance;
 use crate::checkpoint::{Offsets, Protection};
+use crate::layout::epochs_mark;
 use crate::log::Log;
 use crate::recovery::LogCheckpoints;
 use crate::runtime::Disk;
@@ -386,4 +388,13 @@ fn read_unless_damaged(path: &Path) -> Result<Option<(Offsets, Protection)>, Err
         }
         other => other.map(Some),
     }
+}
+
+/// Whether [`epochs_mark`] holds for a data directory. After a power failure, 0.3.0 may have its epochs from before a deletion: it did not
+/// sync them, and wrote no checksums. A plain copy has such epochs only if a segment vanished between the listing and its copy.
+pub(crate) fn has_current_epochs(directory: &Path, provenance: Provenance) -> bool {
+    let is_earlier_version =
+        || checkpoint::read_offsets(&directory.join(RECOVERY_POINTS)).is_ok_and(|found| predates_checksums(&found));
+    epochs_mark::exists(directory)
+        && !(matches!(provenance, Provenance::PowerLoss | Provenance::Copy) && is_earlier_version())
 }

@@ -4,7 +4,7 @@ use super::{DataDirectory, PROGRESS_INTERVAL, clean_shutdown, registration};
 use crate::parallel_reads::DESCRIPTORS_PER_THREAD;
 use crate::runtime::logging::{info, warn};
 use crate::runtime::{Parallel, in_parallel};
-use crate::{Error, Journal, Log, checkpoint, system};
+use crate::{Error, Log, checkpoint, system};
 use std::sync::Arc;
 
 /// To close more logs than this, the whole file system is synced first. Measured with 2,000 logs: without that, each takes 6 ms.
@@ -19,7 +19,7 @@ impl DataDirectory {
     /// The first failure of a log that was offline or could not be closed. The other logs are closed and the checkpoints are written, but
     /// the directory does not count as cleanly stopped.
     pub fn close(self, logs: &[Arc<Log>]) -> Result<(), Error> {
-        let journal = Journal::new(&self.shared);
+        let journal = &self.journal;
         journal.stop();
         let mut first_failure = None;
         let mut unsynced = Vec::new();

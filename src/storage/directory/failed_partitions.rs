@@ -1,6 +1,6 @@
 //! The partitions that could not be opened. Their files and checkpoints stay unchanged, for a later start that can read them.
 
-use crate::directory::provenance::LastStop;
+use crate::layout::LastStop;
 use crate::types::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -5,7 +5,7 @@
 
 use super::DataDirectory;
 use super::properties::{self, MetaProperties};
-use crate::journal::replay::{JournalContents, Target};
+use crate::log::journal::replay::{JournalContents, Target};
 use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicPartition};
 use crate::{Error, Journal, Log};
@@ -14,7 +14,7 @@ use std::sync::Arc;
 impl DataDirectory {
     /// The journal, if the directory was opened with one.
     pub fn journal(&self) -> Option<Journal> {
-        (self.shared.tuning.journal_file_bytes_max > 0).then(|| Journal::new(&self.shared))
+        (self.shared.tuning.journal_file_bytes_max > 0).then(|| self.journal.clone())
     }
 
     /// Replays the journal of the previous process, even if this one has none.
@@ -31,12 +31,12 @@ impl DataDirectory {
         let inspect = |journal: &JournalContents| {
             if has_proof { self.save_synced_ends(&journal.synced_ends(&self.path)) } else { Ok(()) }
         };
-        self.with_startup_reserve(|| Journal::new(&self.shared).recover(self.is_live_copy(), target, inspect))
+        self.with_startup_reserve(|| self.journal.recover(self.is_live_copy(), target, inspect))
     }
 
     /// Drops the entries that the opened `logs` no longer need. After an error, those that a replay could overwrite are offline.
     pub(super) fn prune_journal(&self, logs: impl FnOnce() -> Vec<Arc<Log>>) -> Result<(), Error> {
-        let journal = Journal::new(&self.shared);
+        let journal = &self.journal;
         self.with_startup_reserve(|| journal.prune_unplaced()).inspect_err(|error| {
             logs().iter().filter(|log| journal.has_outdated_entries(log)).for_each(|log| log.take_offline(error));
         })
@@ -71,7 +71,7 @@ impl DataDirectory {
 
     /// Drops all entries of a partition from the journal, before its files are changed or replaced.
     pub(super) fn release_from_journal(&self, name: &TopicPartition, topic_id: TopicId) -> Result<(), Error> {
-        Journal::new(&self.shared).release((topic_id, name.partition), Offset(i64::MAX))
+        self.journal.release((topic_id, name.partition), Offset(i64::MAX))
     }
 
     fn with_startup_reserve(&self, attempt: impl Fn() -> Result<(), Error>) -> Result<(), Error> {

@@ -18,49 +18,47 @@ pub(super) mod checkpoint_files;
 mod checkpoints;
 pub(super) mod clean_shutdown;
 mod closing;
-pub(super) mod disk_reserve;
 mod failed_partitions;
 mod journal;
-pub(super) mod lock;
 mod metadata;
 mod opening;
-pub(super) mod partition_directory;
 pub(super) mod properties;
 pub(super) mod provenance;
 pub(super) mod registration;
 mod removals;
 mod replacement;
+pub(super) mod restore_mark;
 mod salvage;
 pub(super) mod seed;
-pub(super) mod size_limit;
 pub(super) mod startup_reserve;
 mod truncation;
 pub(crate) mod unreplayed;
 
 pub use truncation::{Truncated, Truncation};
 
-use crate::created_directories::CreatedDirectories;
 use crate::deletions::PendingDeletions;
 use crate::directory::boot::{BootRecord, Origin};
 use crate::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, LogStartsFile};
-use crate::directory::disk_reserve::DiskReserve;
 use crate::directory::failed_partitions::FailedPartitions;
-use crate::directory::partition_directory::FoundPartition;
 use crate::directory::properties::{FormattedBy, MetaProperties};
 use crate::directory::provenance::{Completeness, CopyKind, Provenance};
 use crate::directory::registration::Registration;
 use crate::directory::startup_reserve::StartupReserve;
-use crate::epochs_mark;
 use crate::file_system::{FileSystemSync, allocation_for};
-use crate::journal::JournalState;
+use crate::layout::created_directories::CreatedDirectories;
+use crate::layout::epochs_mark;
+use crate::layout::partition_directory::FoundPartition;
+use crate::layout::{lock, partition_directory};
 use crate::log::Log;
+use crate::log::journal::Journal;
 use crate::log::segment_limits::milliseconds;
 use crate::metadata_log::directory::{self, MetadataDirectory};
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
 use crate::segment::file_cache::FileCache;
 use crate::segment::own_files::OwnFiles;
-use crate::shared::Shared;
+use crate::segment::shared::Shared;
+use crate::space::disk_reserve::DiskReserve;
 use crate::system;
 use crate::types::{
     BackupStamp, BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId,
@@ -122,6 +120,7 @@ pub struct DataDirectory {
     /// The result of [`DataDirectory::partitions`], for the logs that have not been opened since.
     found_ids: Mutex<BTreeMap<TopicPartition, TopicId>>,
     shared: Arc<Shared>,
+    journal: Journal,
     /// Directories of removed partitions.
     removals: PendingDeletions,
     startup_reserve: Mutex<StartupReserve>,
@@ -193,6 +192,17 @@ impl DataDirectory {
         let disk_reserve = DiskReserve::new(disk.clone(), path, tuning.reserve_bytes).with_max_size(tuning.max_size);
         let tuning = Tuning { allocation: allocation_for(path, tuning.allocation), ..tuning }
             .within(disk_reserve.size_limit().max_bytes());
+        let shared = Arc::new(Shared {
+            disk_reserve: Arc::new(disk_reserve),
+            file_system: FileSystemSync::open(path).map_err(Error::io("open", path))?,
+            files: FileCache::new(tuning.open_segments_max),
+            own_files: OwnFiles::new(tuning.own_files_max),
+            created: CreatedDirectories::read(&system::literal_path(path))?,
+            slices: Arc::default(),
+            disk,
+            tuning,
+            failures: watch::Sender::new(()),
+        });
         Ok(DataDirectory {
             path: system::literal_path(path),
             node_id,
@@ -205,7 +215,7 @@ impl DataDirectory {
             has_lost_writes: AtomicBool::new(false),
             last_written: last_written(path),
             has_applied_all: false,
-            has_current_epochs: epochs_mark::holds(path, provenance),
+            has_current_epochs: checkpoint_files::has_current_epochs(path, provenance),
             has_opened_logs: AtomicBool::new(false),
             boot_id,
             failed: Mutex::new(failed.unwrap_or_default()),
@@ -214,19 +224,9 @@ impl DataDirectory {
             checked_bytes: AtomicU64::new(0),
             checkpoints: Mutex::new(checkpoints),
             found_ids: Mutex::default(),
-            startup_reserve: Mutex::new(StartupReserve::find(&disk, path)),
-            shared: Arc::new(Shared {
-                disk_reserve: Arc::new(disk_reserve),
-                file_system: FileSystemSync::open(path).map_err(Error::io("open", path))?,
-                files: FileCache::new(tuning.open_segments_max),
-                own_files: OwnFiles::new(tuning.own_files_max),
-                created: CreatedDirectories::read(&system::literal_path(path))?,
-                slices: Arc::default(),
-                journal: JournalState::new(&system::literal_path(path)),
-                disk,
-                tuning,
-                failures: watch::Sender::new(()),
-            }),
+            startup_reserve: Mutex::new(StartupReserve::find(&shared.disk, path)),
+            journal: Journal::new(&shared, &system::literal_path(path)),
+            shared,
             removals: PendingDeletions::default(),
         })
     }

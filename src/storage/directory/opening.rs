@@ -5,15 +5,18 @@ use super::checkpoint_files::Lines;
 use crate::checkpoint::Offsets;
 use crate::cleaner::swap::SWAP;
 use crate::config::LogConfig;
-use crate::damage::{exchange, gaps};
-use crate::directory::partition_directory;
-use crate::directory::provenance::{LastStop, Provenance};
+use crate::damage::exchange;
+use crate::directory::provenance::Provenance;
+use crate::layout::LastStop;
+use crate::layout::partition_directory;
+use crate::log::known_damage;
 use crate::log::{Log, LogIdentity, Recovered};
 use crate::recovery::{self, LogCheckpoints, Opening};
 use crate::runtime::Clock;
 use crate::runtime::logging::warn;
+use crate::segment::gaps;
 use crate::types::{Offset, TopicId, TopicPartition};
-use crate::{Error, Journal, LogReadError, checkpoint, checksums, segment};
+use crate::{Error, LogReadError, checkpoint, checksums, segment};
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
@@ -80,7 +83,7 @@ impl DataDirectory {
         if is_known || !directory.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound) {
             return self.open_log(name, topic_id, config, clock);
         }
-        let journal = Journal::new(&self.shared);
+        let journal = &self.journal;
         journal.expect_log((topic_id, name.partition));
         self.warn_about_missing_directory(name);
         self.release_from_journal(name, topic_id)
@@ -90,7 +93,7 @@ impl DataDirectory {
             .inspect_err(|_| self.mark_failed(name))?;
         self.failed.lock().mark_opened(name);
         let identity = LogIdentity { topic_partition: name.clone(), topic_id, directory };
-        Ok(Log::without_files(identity, config, clock.clone(), self.shared.clone()))
+        Ok(Log::without_files(identity, config, clock.clone(), self.shared.clone(), self.journal.clone()))
     }
 
     /// Marks a partition whose log cannot be used: its files and checkpoints stay as they are.
@@ -158,7 +161,7 @@ impl DataDirectory {
             Source::EarlierProcess => (self.last_stop_of(topic_partition), None),
             Source::ThisProcess { start } => (LastStop::Killed, start),
         };
-        let journal = Journal::new(&self.shared);
+        let journal = &self.journal;
         journal.expect_log((topic_id, topic_partition.partition));
         self.release_from_journal(topic_partition, topic_id)?;
         let directory = self.path.join(topic_partition.to_string());
@@ -195,7 +198,7 @@ impl DataDirectory {
             checked_bytes: &self.checked_bytes,
         };
         let recovered = self.recover_files(opening, source)?;
-        let log = Log::new(identity, config, clock.clone(), self.shared.clone(), recovered);
+        let log = Log::new(identity, config, clock.clone(), self.shared.clone(), self.journal.clone(), recovered);
         restore_transactions_and_gaps(&log, checkpoints.cleaned)?;
         if is_new {
             log.sync_state.record_new_directory();
@@ -297,7 +300,7 @@ fn restore_transactions_and_gaps(log: &Log, cleaned: Option<Offset>) -> Result<(
     })?;
     if let Some(cleaned) = cleaned {
         log.set_cleaned(cleaned);
-        gaps::Gaps::restore(log, cleaned)?;
+        gaps::Gaps::restore(&log.shared.disk, &log.directory(), cleaned, &log.segments.load())?;
     }
     Ok(())
 }
@@ -339,7 +342,7 @@ fn finish_opening(log: &Log, names: &[String], high_watermark: Option<Offset>) -
     if names.iter().any(|name| name.ends_with(SWAP)) {
         log.complete_indexes();
     }
-    if names.iter().any(|name| name == crate::damage::FILE_NAME) {
+    if names.iter().any(|name| name == known_damage::FILE_NAME) {
         log.restore_damage()?;
     }
     Ok(())

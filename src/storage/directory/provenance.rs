@@ -14,20 +14,10 @@
 use crate::directory::boot::{self, BootRecord, Origin};
 use crate::directory::clean_shutdown;
 use crate::directory::registration::Registration;
+use crate::layout::LastStop;
 use crate::types::BrokerEpoch;
 use crate::{Error, system};
 use std::path::Path;
-
-/// How the previous process ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LastStop {
-    /// It stopped cleanly and closed all logs.
-    Clean,
-    /// It died, but the machine has not restarted since: everything that the process wrote is still there.
-    Killed,
-    /// The machine restarted, or this is unknown: writes that were not synced may be lost.
-    Lost,
-}
 
 /// How a data directory got into its state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

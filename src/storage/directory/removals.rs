@@ -1,14 +1,15 @@
 //! Removes partitions from the data directory: their directories are renamed at once, and deleted later or kept.
 
 use super::DataDirectory;
-use crate::directory::partition_directory::{self, DELETE, FoundPartition, METADATA};
+use crate::layout::partition_directory;
+use crate::layout::partition_directory::{DELETE, FoundPartition, METADATA};
 use crate::log::Log;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
 use crate::set_aside::{confirm_deleted, keep_topic_name, suffix_for};
 use crate::system;
 use crate::types::{LeaderEpoch, Offset, TimestampMs, TopicId, TopicPartition};
-use crate::{Error, Journal, checkpoint};
+use crate::{Error, checkpoint};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
@@ -24,7 +25,7 @@ impl DataDirectory {
     /// The directory cannot be renamed.
     pub fn remove_log(&self, log: &Log) -> Result<(), Error> {
         let renamed = self.rename_log(log, DELETE)?;
-        Journal::new(&self.shared).abandon_log((log.topic_id(), log.topic_partition().partition));
+        self.journal.abandon_log((log.topic_id(), log.topic_partition().partition));
         if log.lock().state().has_directory {
             self.removals.push(log.deletion_time(), renamed);
         }
@@ -70,7 +71,7 @@ impl DataDirectory {
     pub fn keep_as_stray(&self, log: &Log, unclean_epoch: Option<LeaderEpoch>) -> Result<PathBuf, Error> {
         if let Err(error) = log.check_online().and_then(|()| complete_files(log)) {
             log.take_offline(&error);
-            Journal::new(&self.shared).save_failed_log(log.topic_partition(), log.topic_id())?;
+            self.journal.save_failed_log(log.topic_partition(), log.topic_id())?;
             self.keep_log_start(log.topic_partition(), &log.directory());
         }
         self.rename_log(log, suffix_for(&log.directory(), unclean_epoch, partition_directory::PENDING))
@@ -86,7 +87,7 @@ impl DataDirectory {
         topic_id: TopicId,
         unclean_epoch: Option<LeaderEpoch>,
     ) -> Result<Option<PathBuf>, Error> {
-        Journal::new(&self.shared).save_failed_log(topic_partition, topic_id)?;
+        self.journal.save_failed_log(topic_partition, topic_id)?;
         let Some(directory) = self.take_failed_directory(topic_partition, topic_id)? else { return Ok(None) };
         let names = partition_directory::names(&directory)?.unwrap_or_default();
         let is_empty = |name: &String| directory.join(name).metadata().is_ok_and(|file| file.len() == 0);
@@ -112,7 +113,7 @@ impl DataDirectory {
         topic_id: TopicId,
     ) -> Result<Option<PathBuf>, Error> {
         self.failed.lock().remove(topic_partition);
-        Journal::new(&self.shared).abandon_log((topic_id, topic_partition.partition));
+        self.journal.abandon_log((topic_id, topic_partition.partition));
         self.checkpoints.lock().removed.insert(topic_partition.clone());
         let directory = self.path.join(topic_partition.to_string());
         let is_own = directory.exists()

@@ -5,8 +5,9 @@
 //! * `klamm.replaced-metadata` exists from before that until a start has compared the partitions with the new log. Nothing else shows
 //!   whether a topic that the log lacks was deleted.
 
-use super::partition_directory::{self, CLUSTER_METADATA, DELETE, FoundPartition, STRAY};
 use super::{DataDirectory, applied, clean_shutdown, registration};
+use crate::layout::partition_directory;
+use crate::layout::partition_directory::{CLUSTER_METADATA, DELETE, FoundPartition, STRAY};
 use crate::metadata_log::directory;
 use crate::runtime::logging::warn;
 use crate::types::{LeaderEpoch, TopicPartition};

@@ -2,13 +2,13 @@
 
 use super::DataDirectory;
 use super::checkpoint_files::Lines;
-use super::provenance::LastStop;
 use super::removals::complete_files;
 use crate::config::LogConfig;
-use crate::damage::gaps;
+use crate::layout::LastStop;
 use crate::log::segment_limits::segment_bytes;
+use crate::segment::gaps;
 use crate::types::{Offset, TopicId, TopicPartition};
-use crate::{Damage, Download, Error, Journal, Log, LogFiles, UnknownOutcomes};
+use crate::{Damage, Download, Error, Log, LogFiles, UnknownOutcomes};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -69,7 +69,7 @@ impl DataDirectory {
 
     /// Its entries name positions in the old files.
     fn empty_journal(&self, name: &TopicPartition, topic_id: TopicId) -> Result<(), Error> {
-        Journal::new(&self.shared).save_failed_log(name, topic_id)?;
+        self.journal.save_failed_log(name, topic_id)?;
         self.release_from_journal(name, topic_id)
     }
 

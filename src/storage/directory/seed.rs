@@ -5,8 +5,9 @@
 use super::{DataDirectory, Truncated};
 use crate::config::LogConfig;
 use crate::directory::opening::Source;
-use crate::directory::partition_directory;
-use crate::log::{Log, epochs, tiered};
+use crate::epochs;
+use crate::layout::partition_directory;
+use crate::log::{Log, tiered};
 use crate::producer::replay::ProducerReplay;
 use crate::runtime::Clock;
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition};

@@ -1,15 +1,15 @@
 //! A file with preallocated blocks, so that a broker can start on a full disk: each such start frees a part of it.
 //!
-//! A start has to write an election and a few entries of the metadata log. The [disk reserve](super::disk_reserve) keeps space for that
+//! A start has to write an election and a few entries of the metadata log. The [disk reserve](crate::space::disk_reserve) keeps space for that
 //! while the broker runs, but other programs may fill the disk.
 //!
 //! Invariants: each start on a full disk frees only a part of the file, because others may fill the disk again before the next start. The
 //! file grows again only if the disk reserve stays free as well.
 
 use crate::Error;
-use crate::directory::disk_reserve::DiskReserve;
 use crate::runtime::Disk;
 use crate::runtime::logging::{debug, warn};
+use crate::space::disk_reserve::DiskReserve;
 use std::path::{Path, PathBuf};
 
 pub(crate) const FILE_NAME: &str = ".ballast";

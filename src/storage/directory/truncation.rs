@@ -17,7 +17,8 @@
 use super::removals::complete_files;
 use super::{DataDirectory, PROGRESS_INTERVAL};
 use crate::directory::opening::Source;
-use crate::directory::partition_directory::{self, PENDING, TRUNCATED, UNCOMMITTED};
+use crate::layout::partition_directory;
+use crate::layout::partition_directory::{PENDING, TRUNCATED, UNCOMMITTED};
 use crate::log::Log;
 use crate::log::cut::Cut;
 use crate::runtime::logging::{info, warn};

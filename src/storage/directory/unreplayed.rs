@@ -1,8 +1,9 @@
 //! The journal, for tools that read a data directory after a crash.
 
 use super::boot::{self, BootRecord};
-use super::{lock, partition_directory, properties};
-use crate::journal::replay::JournalContents;
+use super::properties;
+use crate::layout::{lock, partition_directory};
+use crate::log::journal::replay::JournalContents;
 use crate::{Error, system};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

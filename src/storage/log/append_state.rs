@@ -3,10 +3,10 @@
 use crate::config::LogConfig;
 use crate::log::positions::Positions;
 use crate::log::segment_limits::{SegmentLimits, milliseconds, segment_bytes};
+use crate::log::unstable_transactions::UnstableTransactions;
 use crate::producer::producers::{PendingProducers, Producers};
 use crate::producer::refused::RefusedBatches;
 use crate::producer::snapshot;
-use crate::producer::unstable_transactions::UnstableTransactions;
 use crate::segment::Segment;
 use crate::segment::index::IndexProgress;
 use crate::segment::writer::Writer;

@@ -9,10 +9,10 @@
 
 use crate::log::Log;
 use crate::log::segment_list::index_of;
-use crate::recovery::set_aside::copy_part;
 use crate::runtime::Disk;
 use crate::segment::headers::Headers;
 use crate::segment::{self, Segment};
+use crate::set_aside::copy_part;
 use crate::types::Offset;
 use crate::{Error, checkpoint};
 use std::fs::File;

@@ -5,12 +5,14 @@
 //! * it never writes into a directory that it has not created.
 
 use super::appender::Appender;
-use super::epochs::{self, LeaderEpochs};
+use super::journal::Journal;
 use super::{Log, LogIdentity, Recovered};
 use crate::config::LogConfig;
-use crate::directory::partition_directory;
+use crate::epochs;
+use crate::epochs::LeaderEpochs;
+use crate::layout::partition_directory;
 use crate::runtime::Clock;
-use crate::shared::Shared;
+use crate::segment::shared::Shared;
 use crate::types::Offset;
 use crate::{Error, segment};
 use std::fs::File;
@@ -24,9 +26,10 @@ impl Log {
         config: Arc<LogConfig>,
         clock: Clock,
         shared: Arc<Shared>,
+        journal: Journal,
     ) -> Log {
         let epochs = LeaderEpochs::empty(&shared.disk, identity.directory.join(epochs::FILE_NAME));
-        let log = Log::new(identity, config, clock, shared, Recovered::empty(Offset::ZERO, epochs));
+        let log = Log::new(identity, config, clock, shared, journal, Recovered::empty(Offset::ZERO, epochs));
         log.state.lock().has_directory = false;
         log.has_files.store(false, Ordering::Release);
         log

@@ -5,8 +5,8 @@
 //!
 //! Source: `UnifiedLog.appendAsFollower`.
 
+use crate::epochs::EpochStart;
 use crate::log::appender::Appender;
-use crate::log::epochs::EpochStart;
 use crate::log::leader_batch::{LeaderBatch, Outcome, TransactionRole};
 use crate::record::{BatchView, EndMarker, HEADER_BYTES, Malformed, TransactionEnd};
 use crate::segment::index;

@@ -10,18 +10,21 @@
 //! * lock order: removal of segments, sync, append state, leader epochs, aborted transactions, segment index, file cache.
 //!
 //! The methods of [`Log`] are in several files: appends in [`appender`](appender) and [`follower`](follower), reads in
-//! [`reader`](reader), deletion in [`retention`](retention), compaction in [`cleaner`](super::cleaner).
+//! [`reader`](reader), deletion in [`retention`](retention), compaction in [`cleaner`](super::cleaner). The
+//! [`journal`] belongs here, because it syncs logs, and they tell it what they erase.
 //!
 //! Called by `partition`. Appends and reads run inline; [`Log::flush`] and maintenance run where blocking is allowed.
 
+pub(super) mod aborted;
 pub(crate) mod age;
 mod append_state;
 pub(super) mod appender;
 pub(super) mod cleanable;
 pub(super) mod cut;
-pub(super) mod epochs;
 mod first_files;
 pub(super) mod follower;
+pub(super) mod journal;
+pub(super) mod known_damage;
 pub(super) mod leader_batch;
 pub(super) mod positions;
 pub(super) mod read;
@@ -29,31 +32,35 @@ mod reader;
 mod retention;
 pub(super) mod segment_limits;
 pub(super) mod segment_list;
+mod segment_reader;
 mod sync;
 pub(super) mod sync_state;
 pub(super) mod tiered;
 pub(super) mod together;
 mod unproven;
+mod unstable_transactions;
 
 use crate::Error;
 use crate::config::LogConfig;
-use crate::damage::KnownDamage;
 use crate::deletions::PendingDeletions;
+use crate::epochs::{self, LeaderEpochs};
+use crate::log::aborted::AbortedTransactions;
 use crate::log::append_state::{AppendState, random_jitter};
-use crate::log::epochs::LeaderEpochs;
+use crate::log::journal::Journal;
+use crate::log::known_damage::KnownDamage;
 use crate::log::positions::{Position, Positions, Published};
 use crate::log::segment_limits::milliseconds;
 use crate::log::segment_list::SegmentList;
 use crate::log::sync_state::SyncState;
-use crate::producer::aborted_transactions::{AbortedTransaction, AbortedTransactions};
+use crate::log::unstable_transactions::UnstableTransactions;
+use crate::producer::aborted_transactions::AbortedTransaction;
 use crate::producer::producers::{PendingProducers, ProducerState, Producers, Verification};
-use crate::producer::unstable_transactions::UnstableTransactions;
 use crate::runtime::logging::error;
 use crate::runtime::{Clock, DiskMutex, DiskRwLock};
 use crate::segment::index::IndexProgress;
 use crate::segment::index_files::SavedIndex;
+use crate::segment::shared::Shared;
 use crate::segment::{self, Segment};
-use crate::shared::Shared;
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicId, TopicPartition};
 use arc_swap::{ArcSwap, Guard};
 use std::fmt::Display;
@@ -70,6 +77,7 @@ pub struct Log {
     pub(super) topic_partition: TopicPartition,
     topic_id: TopicId,
     pub(super) shared: Arc<Shared>,
+    pub(super) journal: Journal,
     pub(super) clock: Clock,
     pub(super) config: ArcSwap<LogConfig>,
     pub(super) directory: ArcSwap<PathBuf>,
@@ -162,6 +170,7 @@ impl Log {
         config: Arc<LogConfig>,
         clock: Clock,
         shared: Arc<Shared>,
+        journal: Journal,
         recovered: Recovered,
     ) -> Log {
         let LogIdentity { topic_partition, topic_id, directory } = identity;
@@ -191,6 +200,7 @@ impl Log {
             topic_partition,
             topic_id,
             shared,
+            journal,
             clock,
             config: ArcSwap::new(config),
             directory: ArcSwap::from_pointee(directory),

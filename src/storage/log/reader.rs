@@ -16,10 +16,10 @@ use crate::log::Log;
 use crate::log::positions::{Bound, Positions};
 use crate::log::read::{FoundRecord, LogRead, Minimum};
 use crate::log::segment_list::index_of;
+use crate::log::segment_reader::SegmentReader;
 use crate::record::BatchInfo;
 use crate::runtime::{FileReader, ReadMode};
 use crate::segment::Segment;
-use crate::segment::reader::SegmentReader;
 use crate::types::{Offset, TimestampMs};
 use std::sync::Arc;
 

@@ -10,17 +10,19 @@
 //!
 //! Source: Kafka's `UnifiedLog.deleteOldSegments`. Called by a maintenance task that may block.
 
+use crate::epochs;
 use crate::freeing;
+use crate::layout::epochs_mark;
+use crate::log::Log;
 use crate::log::appender::Appender;
 use crate::log::cleanable::Cleanable;
 use crate::log::segment_limits::milliseconds;
 use crate::log::together::sync_each;
-use crate::log::{Log, epochs};
 use crate::runtime::logging::{debug, info, warn};
 use crate::runtime::{Disk, is_disk_full};
 use crate::segment::{self, Segment};
 use crate::types::{Offset, TimestampMs, TopicPartition};
-use crate::{Error, LogReadError, Position, checkpoint, epochs_mark};
+use crate::{Error, LogReadError, Position, checkpoint};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;

@@ -11,10 +11,11 @@
 //! Source: Kafka's `UnifiedLog.flush`. Kafka moves the recovery point with each sync, and recovery reads its segment from the start.
 
 use crate::checksums::{self, Checksums};
-use crate::directory::partition_directory;
-use crate::log::epochs::LeaderEpochs;
+use crate::epochs;
+use crate::epochs::LeaderEpochs;
+use crate::layout::partition_directory;
+use crate::log::Log;
 use crate::log::segment_list::index_of;
-use crate::log::{Log, epochs};
 use crate::producer::aborted_transactions::AbortedTransaction;
 use crate::producer::snapshot;
 use crate::runtime::logging::warn;

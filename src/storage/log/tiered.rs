@@ -8,8 +8,9 @@
 //! * the leader epochs reach back to the log start.
 
 use crate::config::Threshold;
+use crate::epochs::EpochStart;
+use crate::layout::partition_directory::TIERED;
 use crate::log::Log;
-use crate::log::epochs::EpochStart;
 use crate::log::retention::Reason;
 use crate::log::segment_limits::milliseconds;
 use crate::record::BatchInfo;
@@ -22,16 +23,15 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
-pub(crate) const FILE_NAME: &str = "klamm.tiered";
 /// The tiered start of a log without the file.
 pub(crate) const NOT_TIERED: Offset = Offset(i64::MAX);
 
 /// Reads the file; `None` if it is damaged.
 pub(crate) fn read_start(directory: &Path) -> Result<Option<Offset>, Error> {
-    let contents = checkpoint::read_or_empty(&directory.join(FILE_NAME))?;
+    let contents = checkpoint::read_or_empty(&directory.join(TIERED))?;
     let start = intact(&contents).and_then(|text| text.lines().next()?.parse().ok());
     if start.is_none() {
-        warn!(path = %directory.join(FILE_NAME).display(), "ignoring a damaged log start; taking it from the leader epochs");
+        warn!(path = %directory.join(TIERED).display(), "ignoring a damaged log start; taking it from the leader epochs");
     }
     Ok(start.map(Offset))
 }
@@ -46,7 +46,7 @@ pub(crate) fn write_start(disk: &Disk, directory: &Path, start: Offset, last: Op
     let header = last.map(|batch| BASE64_STANDARD.encode(batch.to_header())).unwrap_or_default();
     checkpoint::replace(
         disk,
-        &directory.join(FILE_NAME),
+        &directory.join(TIERED),
         checkpoint::with_checksum(format!("{start}\n{header}\n")).as_bytes(),
     )
 }
@@ -229,7 +229,7 @@ impl Log {
 
     /// The header of the last offloaded batch, or of one near it; `None` if that is unknown. Blocks on the disk.
     pub fn offloaded_batch(&self) -> Option<BatchInfo> {
-        let text = self.has_offloaded().then(|| std::fs::read_to_string(self.directory().join(FILE_NAME)).ok())??;
+        let text = self.has_offloaded().then(|| std::fs::read_to_string(self.directory().join(TIERED)).ok())??;
         let batch =
             BatchInfo::parse_header(&BASE64_STANDARD.decode(intact(text.as_bytes())?.lines().nth(1)?).ok()?).ok()?;
         (batch.next_offset() > self.log_start()).then_some(batch)
@@ -251,7 +251,7 @@ impl Log {
     /// Lets the log start follow the first segment again.
     pub(super) fn unmark_tiered(&self) -> Result<(), Error> {
         if self.tiered_start.load(Ordering::Acquire) != NOT_TIERED.0 {
-            checkpoint::remove(&self.shared.disk, &self.directory().join(FILE_NAME))?;
+            checkpoint::remove(&self.shared.disk, &self.directory().join(TIERED))?;
             self.tiered_start.store(NOT_TIERED.0, Ordering::Release);
             checkpoint::sync_directory(&self.shared.disk, &self.directory())?;
         }

@@ -1,4 +1,4 @@
-//! Syncs many logs at once, and decides which ones the [journal](crate::journal) may sync instead.
+//! Syncs many logs at once, and decides which ones the [journal](crate::log::journal) may sync instead.
 
 use crate::runtime::logging::info;
 use crate::runtime::{Parallel, in_parallel};

@@ -9,9 +9,10 @@
 //!
 //! Called by [`sync`](super::sync) under its lock, so that the first sync pays for this, and not the start.
 
+use crate::epochs;
+use crate::log::Log;
 use crate::log::segment_list::index_of;
-use crate::log::{Log, epochs};
-use crate::recovery::scan;
+use crate::segment::crc_reader;
 use crate::segment::{self, Segment};
 use crate::{Error, checkpoint};
 use std::ops::Range;
@@ -66,7 +67,7 @@ impl Log {
         let file = self.shared.disk.open(&path).map_err(Error::io("open", &path))?;
         self.shared.disk.write_again(&file, part.clone()).map_err(Error::io("write", &path))?;
         // Afterwards, because the kernel can drop a clean page at any time.
-        scan::expect_intact(&file, &path, part)
+        crc_reader::expect_intact(&file, &path, part)
     }
 
     fn rewrite_small_files(&self) -> Result<(), Error> {

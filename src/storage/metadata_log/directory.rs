@@ -6,8 +6,9 @@
 //!   empty log;
 //! * a log in the data directory itself counts, whatever that file says.
 
-use crate::directory::lock;
-use crate::directory::partition_directory::{self, CLUSTER_METADATA};
+use crate::layout::lock;
+use crate::layout::partition_directory;
+use crate::layout::partition_directory::CLUSTER_METADATA;
 use crate::runtime::Disk;
 use crate::{Error, checkpoint};
 use std::path::{Path, PathBuf};

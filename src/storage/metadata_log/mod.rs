@@ -13,11 +13,11 @@
 
 pub(super) mod directory;
 pub(super) mod quorum_state;
-pub(super) mod restore_mark;
 pub(super) mod snapshots;
 pub(super) mod synced_end;
 
-use crate::directory::partition_directory::{self, METADATA};
+use crate::layout::partition_directory;
+use crate::layout::partition_directory::METADATA;
 use crate::metadata_log::snapshots::MetadataSnapshots;
 use crate::metadata_log::synced_end::SyncedEndFile;
 use crate::record::BatchView;

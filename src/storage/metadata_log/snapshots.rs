@@ -2,7 +2,7 @@
 //!
 //! Invariants: a snapshot is complete and durable before it gets its name. Only the newest one is kept.
 
-use crate::directory::partition_directory;
+use crate::layout::partition_directory;
 use crate::runtime::Disk;
 use crate::system::FileExt;
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch};

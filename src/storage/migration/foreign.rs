@@ -8,9 +8,11 @@
 //!
 //! Source: Kafka's `MetaProperties`, `ProducerStateManager`, `Snapshots`.
 
-use crate::directory::partition_directory::{self, CLUSTER_METADATA, FoundPartition};
+use crate::directory::clean_shutdown;
 use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::directory::{clean_shutdown, lock};
+use crate::layout::lock;
+use crate::layout::partition_directory;
+use crate::layout::partition_directory::{CLUSTER_METADATA, FoundPartition};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::runtime::Disk;
 use crate::types::{BrokerId, ClusterId, LeaderEpoch, TopicId};

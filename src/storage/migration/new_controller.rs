@@ -5,9 +5,9 @@
 //!
 //! Source: Kafka's `Formatter`, `BootstrapMetadata` (KIP-778, KIP-1170).
 
-use crate::directory::lock;
-use crate::directory::partition_directory::CLUSTER_METADATA;
 use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::layout::lock;
+use crate::layout::partition_directory::CLUSTER_METADATA;
 use crate::runtime::Disk;
 use crate::types::{BrokerId, ClusterId};
 use crate::{Error, checkpoint};

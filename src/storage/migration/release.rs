@@ -10,10 +10,12 @@
 //! Source: Kafka's `LogManager`, `UnifiedLog.parseTopicPartitionName`, `BootstrapDirectory`.
 
 use crate::directory::checkpoint_files::CheckpointFiles;
-use crate::directory::partition_directory::{self, CLUSTER_METADATA, FoundPartition};
 use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::directory::{boot, clean_shutdown, lock, registration, startup_reserve};
-use crate::epochs_mark;
+use crate::directory::{boot, clean_shutdown, registration, startup_reserve};
+use crate::layout::epochs_mark;
+use crate::layout::lock;
+use crate::layout::partition_directory;
+use crate::layout::partition_directory::{CLUSTER_METADATA, FoundPartition};
 use crate::metadata_log::directory;
 use crate::migration::foreign::KEPT_METADATA_DIRECTORY;
 use crate::migration::new_controller::BOOTSTRAP;

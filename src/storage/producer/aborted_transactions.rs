@@ -1,22 +1,15 @@
-//! The aborted transactions of a log, in memory and in the `.txnindex` files of its segments.
+//! The `.txnindex` file of a segment, which lists the transactions that were aborted in it.
 //!
-//! Invariants:
-//! * an aborted transaction is in the list, and in the index of the segment that holds its marker, as long as that segment exists.
-//!   Only transactions whose records were compacted away are missing;
-//! * the files have Kafka's format: entries of 34 bytes with a version (2), the producer id (8), the first offset (8), the
-//!   offset of the marker (8) and the last stable offset after the marker (8).
+//! It has Kafka's format: entries of 34 bytes with a version (2), the producer id (8), the first offset (8), the offset of the marker (8)
+//! and the last stable offset after the marker (8).
 //!
 //! Source: Kafka's `AbortedTxn`, `TransactionIndex`.
 
-use crate::log::segment_list::SegmentList;
-use crate::log::sync_state::SyncState;
-use crate::runtime::{Disk, DiskRwLock};
+use crate::runtime::Disk;
 use crate::types::{Offset, ProducerId};
 use crate::{Error, checkpoint, segment};
-use parking_lot::RwLockReadGuard;
 use std::fs;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(crate) const ENTRY_BYTES: usize = 34;
 
@@ -32,7 +25,7 @@ pub(crate) struct AbortedTransaction {
 }
 
 impl AbortedTransaction {
-    fn encode(&self) -> [u8; ENTRY_BYTES] {
+    pub(crate) fn encode(&self) -> [u8; ENTRY_BYTES] {
         let mut entry = [0; ENTRY_BYTES];
         let numbers = [self.producer_id.0, self.first.0, self.last.0, self.last_stable.0];
         for (field, number) in entry[2..].as_chunks_mut().0.iter_mut().zip(numbers) {
@@ -78,105 +71,6 @@ pub(crate) fn write_index(
         Ok(())
     } else {
         checkpoint::replace(disk, &path, &contents)
-    }
-}
-
-/// All aborted transactions of one log.
-#[derive(Debug)]
-pub(crate) struct AbortedTransactions {
-    /// In the order of their markers.
-    entries: DiskRwLock<Vec<AbortedTransaction>>,
-    /// An index file is incomplete because disk space or file descriptors were lacking.
-    has_unsaved: AtomicBool,
-}
-
-impl AbortedTransactions {
-    pub(crate) fn new(entries: Vec<AbortedTransaction>, has_unsaved: bool) -> AbortedTransactions {
-        AbortedTransactions { entries: DiskRwLock::new(entries), has_unsaved: AtomicBool::new(has_unsaved) }
-    }
-
-    /// The transactions in the order of their markers.
-    pub(crate) fn entries(&self) -> RwLockReadGuard<'_, Vec<AbortedTransaction>> {
-        self.entries.read()
-    }
-
-    /// The transactions with records in `from..end`: producer and first offset, sorted by the first offset.
-    pub(crate) fn between(&self, from: Offset, end: Offset) -> Vec<(ProducerId, Offset)> {
-        let entries = self.entries.read();
-        let mut found = Vec::new();
-        for entry in &entries[entries.partition_point(|entry| entry.last < from)..] {
-            if entry.first < end {
-                found.push((entry.producer_id, entry.first));
-            }
-            if entry.last_stable >= end {
-                break;
-            }
-        }
-        found.sort_unstable_by_key(|(_, first)| *first);
-        found
-    }
-
-    /// Adds a transaction whose marker is in the log, also to the index file `index` of the marker's segment.
-    ///
-    /// # Errors
-    /// The index cannot be written, for another reason than a lack of disk space or file descriptors.
-    pub(crate) fn append(
-        &self,
-        transaction: AbortedTransaction,
-        index: &Path,
-        disk: &Disk,
-        sync_state: &SyncState,
-    ) -> Result<(), Error> {
-        let mut entries = self.entries.write();
-        entries.push(transaction);
-        if self.has_unsaved.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        let length = index.metadata().map_or(0, |found| found.len()) / ENTRY_BYTES as u64 * ENTRY_BYTES as u64;
-        let file = match length {
-            0 => {
-                sync_state.record_new_file();
-                disk.create(index)
-            }
-            _ => disk.open(index),
-        };
-        let written = file.and_then(|file| disk.write_at(&file, &transaction.encode(), length));
-        match written.map_err(Error::io("write", index)) {
-            // Recovery finds the marker in the log until the recovery point passes it.
-            Err(error) if error.is_disk_full() || error.lacks_descriptors() => {
-                self.has_unsaved.store(true, Ordering::Relaxed)
-            }
-            other => other?,
-        }
-        Ok(())
-    }
-
-    /// Writes the index files if a full disk has left them incomplete. To be called before the recovery point moves and before
-    /// the log is closed.
-    ///
-    /// # Errors
-    /// The disk is still full, or it failed.
-    pub(crate) fn save(&self, disk: &Disk, directory: &Path, segments: &SegmentList) -> Result<(), Error> {
-        if !self.has_unsaved.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        let entries = self.entries.write();
-        let segments = segments.load();
-        for (i, segment) in segments.iter().enumerate() {
-            let end = segments.get(i + 1).map(|next| next.base_offset);
-            write_index(disk, directory, (segment.base_offset, end), &entries)?;
-            segment.correct_aborted_checksum(directory)?;
-        }
-        self.has_unsaved.store(false, Ordering::Relaxed);
-        Ok(())
-    }
-
-    /// Removes the transactions whose marker lies below the first segment. Those between the first segment and the log start
-    /// stay, because a crash may bring an earlier log start back.
-    pub(crate) fn remove_below(&self, offset: Offset) {
-        let mut entries = self.entries.write();
-        let removed = entries.partition_point(|entry| entry.last < offset);
-        entries.drain(..removed);
     }
 }
 

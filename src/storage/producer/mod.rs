@@ -5,4 +5,3 @@ pub(super) mod producers;
 pub(super) mod refused;
 pub(super) mod replay;
 pub(super) mod snapshot;
-pub(super) mod unstable_transactions;

@@ -2,6 +2,7 @@
 
 use crate::checksums::Checksums;
 use crate::cleaner::swap;
+use crate::layout::partition_directory::TIERED;
 use crate::log::tiered;
 use crate::runtime::Disk;
 use crate::types::Offset;
@@ -63,7 +64,7 @@ impl Files {
                 checkpoint::remove(disk, &directory.join(name))?;
             }
         }
-        let is_tiered = names.iter().any(|name| name == tiered::FILE_NAME);
+        let is_tiered = names.iter().any(|name| name == TIERED);
         let tiered_start = match if is_tiered { tiered::read_start(directory)? } else { Some(tiered::NOT_TIERED) } {
             Some(start) => start,
             // If the epochs are lost too, the leader corrects this from the bucket.

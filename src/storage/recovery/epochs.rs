@@ -8,8 +8,9 @@
 
 use super::state::LogPart;
 use crate::checksums::Checksums;
-use crate::directory::provenance::LastStop;
-use crate::log::epochs::{self, EpochStart, LeaderEpochs, epoch_at};
+use crate::epochs;
+use crate::epochs::{EpochStart, LeaderEpochs, epoch_at};
+use crate::layout::LastStop;
 use crate::log::segment_list::index_of;
 use crate::record::BatchInfo;
 use crate::runtime::logging::warn;

@@ -6,12 +6,12 @@
 use super::directory::Files;
 use super::{LogContents, Recovery, aborted, set_aside};
 use crate::checksums::{self, Checksums};
-use crate::directory::provenance::LastStop;
+use crate::epochs::LeaderEpochs;
+use crate::layout::LastStop;
 use crate::log::Recovered;
-use crate::log::epochs::LeaderEpochs;
+use crate::log::aborted::AbortedTransactions;
 use crate::log::positions::Positions;
 use crate::log::tiered::NOT_TIERED;
-use crate::producer::aborted_transactions::AbortedTransactions;
 use crate::producer::producers::Producers;
 use crate::producer::snapshot;
 use crate::runtime::logging::warn;

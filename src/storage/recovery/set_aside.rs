@@ -8,21 +8,16 @@
 //! set aside first, and the damaged one is cut last. If the whole log is set aside, the first segments go first.
 
 use super::directory::Directory;
-use crate::directory::partition_directory::{METADATA, PENDING, unique_name};
-use crate::log::epochs;
-use crate::runtime::Disk;
+use crate::epochs;
+use crate::layout::partition_directory::{METADATA, PENDING, unique_name};
 use crate::segment::{self, Segment};
-use crate::set_aside::keep_topic_name;
-use crate::system::FileExt;
+use crate::set_aside::{copy_part, free_name, keep_topic_name};
 use crate::types::{Offset, TopicPartition};
 use crate::{Error, checkpoint};
-use std::fs::File;
 use std::io::ErrorKind;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-
-const BLOCK_BYTES: u64 = 1 << 20;
 
 /// Sets aside the bytes between two positions of `segment`, and all segments after it. `offset` is the new log end. The caller then cuts
 /// the segment.
@@ -95,31 +90,4 @@ fn remove_files(directory: &Directory<'_>, segment: &Segment) -> Result<(), Erro
     segment::ENDINGS
         .iter()
         .try_for_each(|ending| checkpoint::remove(directory.disk, &segment.path(directory.path, ending)))
-}
-
-/// Copies a part of a file to a new file durably, before it is cut off.
-pub(crate) fn copy_part(disk: &Disk, from: &Path, part: Range<u64>, to: &Path) -> Result<(), Error> {
-    let source = File::open(from).map_err(Error::io("open", from))?;
-    let copy = disk.create(to).map_err(Error::io("create", to))?;
-    let mut position = part.start;
-    let mut block = Vec::new();
-    while position < part.end {
-        block.resize(BLOCK_BYTES.min(part.end - position) as usize, 0);
-        source.read_exact_at(&mut block, position).map_err(Error::io("read", from))?;
-        disk.write_at(&copy, &block, position - part.start).map_err(Error::io("write", to))?;
-        position += block.len() as u64;
-    }
-    disk.sync_data(&copy).map_err(Error::io("sync", to))
-}
-
-/// `NAME.lost`, or `NAME.1.lost` and so on if that exists.
-pub(crate) fn free_name(path: &Path) -> PathBuf {
-    let name = |middle: String| {
-        let mut name = path.as_os_str().to_owned();
-        name.push(middle + segment::LOST);
-        PathBuf::from(name)
-    };
-    let numbered = (1_u32..).map(|number| format!(".{number}"));
-    let names = std::iter::once(String::new()).chain(numbered).map(name);
-    names.into_iter().find(|path| !path.exists()).expect("there are more numbers than files")
 }

@@ -4,7 +4,6 @@
 //! batch of each producer.
 
 use super::directory::Directory;
-use crate::damage::scanner::{Scanned, Scanner};
 use crate::log::segment_list::index_of;
 use crate::producer::producers::Producers;
 use crate::producer::snapshot;
@@ -12,6 +11,7 @@ use crate::record::{BatchInfo, BatchView, EndMarker};
 use crate::runtime::logging::warn;
 use crate::segment::headers::Headers;
 use crate::segment::index::Index;
+use crate::segment::scanner::{Scanned, Scanner};
 use crate::segment::{self, Segment};
 use crate::system::FileExt;
 use crate::types::Offset;

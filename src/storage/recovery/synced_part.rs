@@ -6,11 +6,12 @@
 //!   from the start of the segment;
 //! * if the headers do not lead to the recovery point, the log is damaged, because these records were on disk.
 
-use super::scan::{self, ScanRules};
+use super::scan::ScanRules;
 use super::unsynced::InvalidBatch;
 use crate::Error;
 use crate::record::BatchInfo;
 use crate::runtime::logging::warn;
+use crate::segment::crc_reader;
 use crate::segment::headers::{Fault, Headers};
 use crate::segment::index::{self, Index, IndexProgress};
 use crate::segment::{self, Segment};
@@ -131,7 +132,7 @@ impl Search<'_> {
         let (Search { file, path, is_compacted, .. }, end) = (*self, position + u64::from(batch.size_bytes));
         let next = Headers::new(file, None, end, self.segment.end()).next().ok().flatten();
         if next.is_some_and(|(_, next)| next.base_offset == batch.next_offset())
-            || scan::expect_intact(file, path, position..end).is_ok()
+            || crc_reader::expect_intact(file, path, position..end).is_ok()
         {
             return Ok(false);
         }

@@ -6,8 +6,8 @@
 //!
 //! So damage can pass for an incomplete batch. Before one is cut off, [`unsynced`](super::unsynced) looks closer.
 
-use super::scan::{CRC_START, CrcReader};
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
+use crate::segment::crc_reader::{CRC_START, CrcReader};
 use crate::system::{FileExt, next_stored};
 use std::fs::File;
 use std::io;

@@ -14,11 +14,11 @@
 //! That takes a second, and one more for each 10,000 partitions. Unless a single broker finds a later commit, the log ends before the
 //! batch, which can split its transaction.
 
-use super::scan::CRC_START;
 use super::tail::{self, HOLE_BYTES};
 use crate::Error;
-use crate::damage::scanner::Scanner;
 use crate::record::{BatchInfo, HEADER_BYTES};
+use crate::segment::crc_reader::CRC_START;
+use crate::segment::scanner::Scanner;
 use crate::types::Offset;
 use std::fs::File;
 use std::ops::Range;

@@ -82,12 +82,12 @@ impl Age {
     }
 
     /// Whether some header is known to be earlier than its records.
-    pub(super) fn has_early_header(&self) -> bool {
+    pub(crate) fn has_early_header(&self) -> bool {
         self.known().is_some_and(|known| known.times.is_some())
     }
 
     /// The relative offset at which a search for `at` starts, if the time index cannot be used for it.
-    pub(super) fn relative_before(&self, at: TimestampMs) -> Option<u32> {
+    pub(crate) fn relative_before(&self, at: TimestampMs) -> Option<u32> {
         let known = self.known().filter(|known| known.largest.0 >= at)?;
         known.times.as_ref().map(|times| times.relative_before(at))
     }

@@ -18,7 +18,7 @@ pub(crate) enum ClosedIndex {
 
 impl ClosedIndex {
     /// The position that a search finds; 0 if there is no such entry.
-    pub(super) fn find(&self, search: Search, reader: &FileReader) -> io::Result<u64> {
+    pub(crate) fn find(&self, search: Search, reader: &FileReader) -> io::Result<u64> {
         match self {
             ClosedIndex::OnDisk(file) => file.find(search, reader),
             ClosedIndex::InMemory(index) => Ok(index.find(search).unwrap_or(0)),

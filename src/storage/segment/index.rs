@@ -177,7 +177,7 @@ impl Index {
     }
 
     /// The relative offset up to which all records are earlier than `timestamp`.
-    pub(super) fn relative_before(&self, timestamp: TimestampMs) -> u32 {
+    pub(crate) fn relative_before(&self, timestamp: TimestampMs) -> u32 {
         let after = self.times.partition_point(|e| e.timestamp < timestamp);
         after.checked_sub(1).map_or(0, |i| self.times[i].relative)
     }

@@ -15,15 +15,19 @@
 
 pub(super) mod age;
 mod closed_index;
+pub(super) mod crc_reader;
 pub(super) mod file_cache;
+pub(super) mod gaps;
 pub(super) mod headers;
 pub(super) mod index;
 pub(super) mod index_checksums;
 pub(super) mod index_files;
 mod map;
 pub(super) mod own_files;
-pub(super) mod reader;
+pub(super) mod scanner;
 mod segment_index;
+pub(super) mod shared;
+pub(super) mod stored;
 mod unloaded;
 pub(super) mod writer;
 
@@ -34,7 +38,7 @@ use crate::segment::file_cache::OpenSegment;
 use crate::segment::index::{Index, IndexProgress};
 use crate::segment::index_checksums::IndexChecksums;
 use crate::segment::map::Map;
-use crate::shared::Shared;
+use crate::segment::shared::Shared;
 use crate::types::{Offset, TimestampMs};
 use crate::valid_offset::is_valid_offset;
 use crate::{Error, system};

@@ -4,19 +4,20 @@
 //! Invariants:
 //! * an entry leaves the memory only after it was written and a checksum covers it;
 //! * the newest entries stay, so that readers at the end of a log need no file;
-//! * the file is checked when a reader opens it. It stays in the [`FileCache`](super::file_cache::FileCache) no longer than the segment is
+//! * the file is checked when a reader opens it. It stays in the [`FileCache`] no longer than the segment is
 //!   active.
 
 use super::closed_index::{ClosedIndex, IndexFile};
-use super::file_cache::{OpenSegment, active_key};
+use super::file_cache::{FileCache, OpenSegment, active_key};
 use super::index::Search;
 use super::index_files::SavedIndex;
 use super::{INDEX, Segment};
 use crate::runtime::logging::warn;
 use crate::runtime::{FileReader, ReadMode, not_in_memory};
-use crate::{Error, Log, checkpoint};
+use crate::{Error, checkpoint};
 use std::fs::File;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 /// The entries of each index that stay in memory. By default, they cover at least 512 KiB of the log.
@@ -34,14 +35,14 @@ impl Segment {
         }
     }
 
-    /// Searches the index of an active segment, whose log file is `file`. Returns 0 if no entry helps.
+    /// Searches the index of an active segment. Returns 0 if no entry helps.
     #[inline]
-    pub(super) fn find_in_active(
+    pub(crate) fn find_in_active(
         &self,
         search: Search,
-        log: &Log,
-        file: &Arc<File>,
+        files: &FileCache,
         reader: &FileReader,
+        open_unloaded: impl FnOnce() -> Result<Arc<OpenSegment>, Error>,
     ) -> io::Result<u64> {
         let (unloaded, next) = {
             let index = self.index.read();
@@ -52,11 +53,11 @@ impl Segment {
                 found => return Ok(found.unwrap_or(0)),
             }
         };
-        let open = match log.shared.files.get(active_key(self.key)) {
+        let open = match files.get(active_key(self.key)) {
             Some(open) => open,
             None if reader.read_mode() == ReadMode::Memory => return Err(not_in_memory()),
             // Without a descriptor, the read is slower, but works.
-            None => match self.open_unloaded(log, file) {
+            None => match open_unloaded() {
                 Ok(open) => open,
                 Err(_) => return Ok(0),
             },
@@ -67,24 +68,24 @@ impl Segment {
         }
     }
 
-    #[cold]
-    fn open_unloaded(&self, log: &Log, file: &Arc<File>) -> Result<Arc<OpenSegment>, Error> {
-        let directory = log.directory();
-        let open = log.shared.files.get_or_open(active_key(self.key), || {
-            let (path, checksums) = (self.path(&directory, INDEX), self.checksums());
+    /// Puts the index of an active segment, whose log file is `file`, into the cache.
+    pub(crate) fn open_unloaded(
+        &self,
+        files: &FileCache,
+        file: &Arc<File>,
+        directory: &Path,
+        interval_bytes: u32,
+    ) -> Result<Arc<OpenSegment>, Error> {
+        files.get_or_open(active_key(self.key), || {
+            let (path, checksums) = (self.path(directory, INDEX), self.checksums());
             let index = if checksums.offsets.matches(&checkpoint::read_or_empty(&path)?) {
                 ClosedIndex::OnDisk(IndexFile::open(&path)?)
             } else {
                 warn!(path = %path.display(), "index file is missing or damaged; rebuilding it in memory");
-                ClosedIndex::InMemory(self.load_index(file, &directory, log.config().index_interval_bytes)?.0)
+                ClosedIndex::InMemory(self.load_index(file, directory, interval_bytes)?.0)
             };
             Ok(OpenSegment { file: file.clone(), index })
-        });
-        if self.index.read().is_none() || log.is_offline() {
-            // The roll or the removal may have cleared the cache too early.
-            log.shared.files.remove(active_key(self.key));
-        }
-        open
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * space in the file is allocated before it is used, so that a full disk is an error here and not a signal during a store;
-//! * users' records only take disk space that the [`DiskReserve`](crate::directory::disk_reserve::DiskReserve) has granted. Markers
+//! * users' records only take disk space that the [`DiskReserve`](crate::space::disk_reserve::DiskReserve) has granted. Markers
 //!   may take more, because an open transaction holds up consumers and retention;
 //! * `end` moves only after all bytes of a write are in the file. After a failed write, the file is cut there if the disk was full;
 //!   otherwise the caller takes the log offline;
@@ -15,12 +15,12 @@
 //! allocation, which takes longer while the file system is busy writing.
 
 use crate::Allocation;
-use crate::directory::disk_reserve::Grant;
 use crate::runtime::logging::info;
 use crate::runtime::{Disk, cannot_allocate, is_disk_full};
 use crate::segment::Segment;
 use crate::segment::map::MapWriter;
-use crate::shared::Shared;
+use crate::segment::shared::Shared;
+use crate::space::disk_reserve::Grant;
 use crate::types::TimestampMs;
 use std::fs::File;
 use std::io::{self, IoSlice};

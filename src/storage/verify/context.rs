@@ -1,8 +1,8 @@
 //! What is known about a partition before its files are read, and the severity of findings that follows from it.
 
 use super::findings::Severity;
-use crate::damage::gaps::Gaps;
-use crate::directory::provenance::LastStop;
+use crate::layout::LastStop;
+use crate::segment::gaps::Gaps;
 use crate::types::{Offset, TopicPartition};
 use std::path::Path;
 

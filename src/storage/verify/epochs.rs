@@ -6,8 +6,9 @@
 //! The file is replaced without a sync, so a power cut may lose the latest lines, or more.
 
 use super::findings::{Finding, Severity, reason};
-use crate::directory::provenance::LastStop;
-use crate::log::epochs::{self, EpochStart};
+use crate::epochs;
+use crate::epochs::EpochStart;
+use crate::layout::LastStop;
 use crate::record::BatchInfo;
 use crate::types::{LeaderEpoch, Offset};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! What the verification of a data directory reports.
 
 use crate::Error;
-use crate::directory::provenance::LastStop;
+use crate::layout::LastStop;
 use crate::types::Offset;
 use std::collections::BTreeMap;
 use std::fmt;

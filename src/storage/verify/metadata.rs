@@ -2,8 +2,8 @@
 
 use super::findings::{Finding, Reporter, Severity, reason};
 use crate::StoredMetadata;
-use crate::directory::provenance::LastStop;
 use crate::directory::{clean_shutdown, registration};
+use crate::layout::LastStop;
 use crate::types::Offset;
 use std::path::Path;
 

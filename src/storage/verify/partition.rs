@@ -6,9 +6,10 @@ use super::findings::{Finding, Reporter, Severity, VerifierSummary, reason};
 use super::segment::{self as one_segment, LogState, OffsetSequence};
 use super::transactions::Transactions;
 use crate::cleaner::swap;
-use crate::directory::provenance::LastStop;
-use crate::directory::{boot, checkpoint_files, partition_directory};
-use crate::log::tiered;
+use crate::directory::{boot, checkpoint_files};
+use crate::layout::LastStop;
+use crate::layout::partition_directory;
+use crate::layout::partition_directory::TIERED;
 use crate::producer::snapshot;
 use crate::recovery::epochs::{end_by_epochs, missing_front};
 use crate::segment::{self, DELETED, LOST};
@@ -43,7 +44,7 @@ pub(super) fn verify(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>
         ));
         return VerifierSummary { partitions: 1, ..VerifierSummary::default() };
     };
-    if context.epochs_show_start && !names.iter().any(|name| name == tiered::FILE_NAME) {
+    if context.epochs_show_start && !names.iter().any(|name| name == TIERED) {
         check_first_segment(context, *first, reporter);
     }
     let log_start = context.log_start.unwrap_or(*first).max(*first);

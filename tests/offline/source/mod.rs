@@ -2,9 +2,11 @@
 //!
 //! * Only `system` depends on the operating system.
 //! * No folder is crowded ([`folders`]).
+//! * The modules of `storage` form [`layers`].
 //! * Log lines use consistent field names ([`log_fields`]), and the macros that give them their target.
 
 mod folders;
+mod layers;
 mod log_fields;
 
 use std::path::{Path, PathBuf};

@@ -139,7 +139,7 @@ fn intact_offsets(files: &[PathBuf]) -> BTreeSet<Offset> {
 
 fn inflict(disk: &Disk, faults: &Faults) {
     // As after the start of a broker.
-    fs::write(disk.root.path().join(crate::epochs_mark::FILE_NAME), "").unwrap();
+    fs::write(disk.root.path().join(crate::layout::epochs_mark::FILE_NAME), "").unwrap();
     let files = disk.files(".log");
     for (fault, file, at) in faults {
         let path = file.get(&files);

@@ -144,7 +144,7 @@ pub(super) fn set_aside(disk: &Disk) -> Vec<(String, u64)> {
 pub(super) fn pending(disk: &Disk) -> Vec<PathBuf> {
     let [aside] = &crate::SetAside::all(disk.root.path()).unwrap()[..] else { panic!("expected one directory") };
     assert!(aside.is_pending() && aside.topic_id().is_some());
-    let files = crate::set_aside::segment_files(&disk.root.path().join(&aside.name)).unwrap();
+    let files = crate::segment::stored::segment_files(&disk.root.path().join(&aside.name)).unwrap();
     files.into_iter().map(|(_, path)| path).collect()
 }
 

@@ -10,7 +10,7 @@
 use super::file::{self, DAMAGED};
 use super::format::{self, Entry, Round, SegmentId};
 use crate::checkpoint::Offsets;
-use crate::directory::partition_directory;
+use crate::layout::partition_directory;
 use crate::record::BatchInfo;
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;

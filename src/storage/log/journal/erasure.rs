@@ -34,14 +34,14 @@ struct StaleLap {
 impl Log {
     /// Lets the next [`Journal::checkpoint`] overwrite the copies of the segments that begin below `end`.
     pub(crate) fn erase_from_journal(&self, end: Offset) {
-        Journal::new(&self.shared).record_erasure((self.topic_id(), self.topic_partition.partition), end);
+        self.journal.record_erasure((self.topic_id(), self.topic_partition.partition), end);
     }
 }
 
 impl Journal {
     pub(super) fn record_erasure(&self, key: LogKey, end: Offset) {
         if self.is_running() {
-            self.state().listed.lock().erased.add(key, end);
+            self.state.listed.lock().erased.add(key, end);
         }
     }
 }

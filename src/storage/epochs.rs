@@ -10,10 +10,11 @@
 //! Source: Kafka's `LeaderEpochFileCache` (KIP-101, KIP-279, KIP-320).
 
 use crate::Error;
+use crate::checkpoint;
+use crate::layout::epochs_mark;
 use crate::runtime::logging::warn;
 use crate::runtime::{Disk, DiskRwLock};
 use crate::types::{LeaderEpoch, Offset};
-use crate::{checkpoint, epochs_mark};
 use parking_lot::RwLockWriteGuard;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -114,7 +115,7 @@ impl LeaderEpochs {
     }
 
     /// Replaces the file if it has other entries.
-    pub(super) fn save_changes(&mut self) -> Result<(), Error> {
+    pub(crate) fn save_changes(&mut self) -> Result<(), Error> {
         if self.entries == self.saved { Ok(()) } else { self.save() }
     }
 
@@ -169,7 +170,7 @@ impl LeaderEpochs {
 
     /// The end offset of `epoch`: the largest known epoch that is not above it, and the first offset of the next epoch. `None` if the epoch
     /// is unknown (`endOffsetFor`).
-    pub(super) fn end_offset(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<(LeaderEpoch, Offset)> {
+    pub(crate) fn end_offset(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<(LeaderEpoch, Offset)> {
         // As in Kafka, other negative numbers count as epochs below the first one.
         if epoch == LeaderEpoch::NONE {
             return None;
@@ -190,7 +191,7 @@ impl LeaderEpochs {
     }
 
     /// The epoch at `offset` in the file, which keeps the last one of a log without records until the next append.
-    pub(super) fn saved_epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+    pub(crate) fn saved_epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
         self.saved.iter().rfind(|entry| entry.start <= offset).map(|entry| entry.epoch)
     }
 
@@ -244,17 +245,17 @@ impl LeaderEpochs {
     }
 
     /// Whether this process has synced all its changes of the file.
-    pub(super) fn is_synced(&self) -> bool {
+    pub(crate) fn is_synced(&self) -> bool {
         self.is_synced
     }
 
     /// Whether the file has entries that [`sync`](Self::sync) takes to be durable.
-    pub(super) fn has_synced_entries(&self) -> bool {
+    pub(crate) fn has_synced_entries(&self) -> bool {
         self.is_synced && !self.saved.is_empty()
     }
 
     /// The error to report if the file is not up to date.
-    pub(super) fn no_room(&self) -> Error {
+    pub(crate) fn no_room(&self) -> Error {
         Error::io("write", &self.path)(io::ErrorKind::StorageFull.into())
     }
 
@@ -269,7 +270,7 @@ impl LeaderEpochs {
     }
 
     /// As [`sync`](Self::sync), but appends and fetches get the lock while the disk works.
-    pub(super) fn sync_unlocked(epochs: &DiskRwLock<LeaderEpochs>) -> Result<(), Error> {
+    pub(crate) fn sync_unlocked(epochs: &DiskRwLock<LeaderEpochs>) -> Result<(), Error> {
         let mut locked = epochs.write();
         if locked.needs_sync()? {
             let (disk, path, version) = (locked.disk.clone(), locked.path.clone(), locked.version);
@@ -291,7 +292,7 @@ impl LeaderEpochs {
     }
 
     /// Changes the path after the directory was renamed.
-    pub(super) fn set_path(&mut self, path: PathBuf) {
+    pub(crate) fn set_path(&mut self, path: PathBuf) {
         self.path = path;
     }
 }

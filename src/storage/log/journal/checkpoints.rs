@@ -48,12 +48,12 @@ impl Journal {
     /// # Errors
     /// A file could not be freed or created. No entry is lost.
     pub fn make_room(&self) -> Result<bool, Error> {
-        let mut idle = self.state().idle.lock();
+        let mut idle = self.state.idle.lock();
         if !self.is_running() {
             return Ok(false);
         }
         let filled_bytes =
-            self.state().active.lock().as_ref().filter(|file| !file.has_failed).map_or(0, |file| file.length);
+            self.state.active.lock().as_ref().filter(|file| !file.has_failed).map_or(0, |file| file.length);
         let wanted_bytes = (filled_bytes * GROWTH).max(FILE_BYTES_MIN).min(self.shared.tuning.journal_file_bytes_max);
         self.free_closed(&mut idle)?;
         let prepared = if idle.spare.is_none() { self.prepare_spare(&mut idle, wanted_bytes) } else { Ok(()) };
@@ -62,7 +62,7 @@ impl Journal {
         if filled_bytes > 0 {
             self.prepare_spare(&mut idle, wanted_bytes)?;
         }
-        Ok(self.state().active.lock().is_some())
+        Ok(self.state.active.lock().is_some())
     }
 
     /// Syncs the segments that have entries, and drops these. Overwrites the copies of erased records, which adds no sync. Blocks.
@@ -82,12 +82,12 @@ impl Journal {
     }
 
     fn run_checkpoint(&self, turn: Turn) -> Result<(), Error> {
-        let mut idle = self.state().idle.lock();
+        let mut idle = self.state.idle.lock();
         if !self.is_running() {
             return Ok(());
         }
-        let erased = std::mem::take(&mut self.state().listed.lock().erased);
-        self.free_and_wipe(&mut idle, turn, &erased).inspect_err(|_| self.state().listed.lock().erased.merge(erased))
+        let erased = std::mem::take(&mut self.state.listed.lock().erased);
+        self.free_and_wipe(&mut idle, turn, &erased).inspect_err(|_| self.state.listed.lock().erased.merge(erased))
     }
 
     fn free_and_wipe(&self, idle: &mut IdleFiles, turn: Turn, erased: &Erasures) -> Result<(), Error> {
@@ -95,8 +95,8 @@ impl Journal {
         self.wipe_spare(idle, erased)?;
         let is_due = {
             // A running round may have copied from a segment before it was erased.
-            let active = self.state().active.lock();
-            let listed = self.state().listed.lock();
+            let active = self.state.active.lock();
+            let listed = self.state.listed.lock();
             (turn == Turn::IfUsed && !listed.active.is_empty())
                 || erased.affect(&listed.active)
                 || active.as_ref().is_some_and(|file| file.stale.have(erased))
@@ -128,17 +128,15 @@ impl Journal {
 
     pub(super) fn free_files_with(&self, key: LogKey, end: Offset) -> Result<(), Error> {
         let has_entries = || {
-            let listed = self.state().listed.lock();
+            let listed = self.state.listed.lock();
             [&listed.active, &listed.closed]
                 .iter()
                 .any(|logs| logs.get(&key).is_some_and(|log| log.first_segment < end))
         };
         if has_entries() {
-            let mut idle = self.state().idle.lock();
+            let mut idle = self.state.idle.lock();
             if !self.is_running() {
-                return Err(Error::io("write", &self.state().directory)(std::io::Error::other(
-                    "the broker is stopping",
-                )));
+                return Err(Error::io("write", &self.state.directory)(std::io::Error::other("the broker is stopping")));
             }
             if has_entries() {
                 self.free_all(&mut idle)?;
@@ -155,7 +153,7 @@ impl Journal {
         target: Target,
         inspect: impl Fn(&JournalContents) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let directory = &self.state().directory;
+        let directory = &self.state.directory;
         let paths = file::list(directory)?;
         let mut contents = JournalContents::read(&paths)?;
         for error in contents.damage.drain(..) {
@@ -183,37 +181,37 @@ impl Journal {
         if unfinished.exists() {
             checkpoint::remove(&self.shared.disk, &unfinished)?;
         }
-        let kept = Vec::from_iter(self.state().listed.lock().kept.keys().copied());
+        let kept = Vec::from_iter(self.state.listed.lock().kept.keys().copied());
         self.mark_unclaimed(kept);
         self.hold_after_replay(contents, &paths, logs)
     }
 
     /// Frees the space that a failed replay has taken. The files of the earlier process still have all entries.
     fn remove_copies(&self) {
-        let kept = std::mem::take(&mut self.state().listed.lock().kept);
+        let kept = std::mem::take(&mut self.state.listed.lock().kept);
         // A copy that stays is replayed like its original.
         let _ = file::remove(&self.shared.disk, &Vec::from_iter(kept.into_values().flatten()));
     }
 
     /// Allows rounds. Earlier versions must be unable to open the directory.
     pub(crate) fn start(&self) {
-        self.state().is_running.store(true, Ordering::Release);
+        self.state.is_running.store(true, Ordering::Release);
     }
 
     /// Waits for the current round and checkpoint, and allows no further ones.
     pub fn stop(&self) {
-        self.state().is_running.store(false, Ordering::Release);
-        drop(self.state().idle.lock());
-        drop(self.state().active.lock());
+        self.state.is_running.store(false, Ordering::Release);
+        drop(self.state.idle.lock());
+        drop(self.state.active.lock());
     }
 
     /// Removes the files of a stopped journal. Returns `false` if entries of offline logs remain.
     pub(crate) fn remove(&self) -> Result<bool, Error> {
-        let mut idle = self.state().idle.lock();
+        let mut idle = self.state.idle.lock();
         let spare: Vec<_> = idle.spare.take().into_iter().map(|file| file.path).collect();
         file::remove(&self.shared.disk, &spare)?;
         self.free_all(&mut idle)?;
-        let kept: Vec<_> = self.state().listed.lock().kept.keys().copied().collect();
+        let kept: Vec<_> = self.state.listed.lock().kept.keys().copied().collect();
         Ok(kept.into_iter().all(|key| self.restore_kept(key, Target::Original).is_ok()) && !self.has_unplaced())
     }
 
@@ -226,8 +224,7 @@ impl Journal {
         if let Some(smaller) = idle.spare.take() {
             file::remove(&self.shared.disk, slice::from_ref(&smaller.path))?;
         }
-        idle.spare =
-            Some(JournalFile::create(&self.shared.disk, &self.state().directory, &self.state().numbers, bytes)?);
+        idle.spare = Some(JournalFile::create(&self.shared.disk, &self.state.directory, &self.state.numbers, bytes)?);
         Ok(())
     }
 
@@ -241,17 +238,17 @@ impl Journal {
     fn free_active(&self, idle: &mut IdleFiles) -> Result<(), Error> {
         self.free_closed(idle)?;
         {
-            let mut active = self.state().active.lock();
+            let mut active = self.state.active.lock();
             idle.closed = std::mem::replace(&mut *active, idle.spare.take());
-            let mut listed = self.state().listed.lock();
+            let mut listed = self.state.listed.lock();
             listed.closed = std::mem::take(&mut listed.active);
-            self.state().needs_room.store(false, Ordering::Relaxed);
+            self.state.needs_room.store(false, Ordering::Relaxed);
         }
         self.free_closed(idle)
     }
 
     fn activate_only_file(&self, idle: &mut IdleFiles) {
-        let mut active = self.state().active.lock();
+        let mut active = self.state.active.lock();
         if active.is_none() {
             *active = idle.spare.take();
         }
@@ -275,23 +272,23 @@ impl Journal {
             file::remove(disk, slice::from_ref(&closed.path))?;
             idle.closed = None;
         }
-        self.state().listed.lock().closed.clear();
+        self.state.listed.lock().closed.clear();
         Ok(())
     }
 
     fn first_closed_segments(&self) -> BTreeMap<LogKey, Offset> {
-        self.state().listed.lock().closed.iter().map(|(key, log)| (*key, log.first_segment)).collect()
+        self.state.listed.lock().closed.iter().map(|(key, log)| (*key, log.first_segment)).collect()
     }
 
     /// Whether a log of the closed file is offline although nobody has removed it.
     fn has_failed_in_place(&self, id: &SegmentId) -> bool {
-        let log = self.state().listed.lock().closed.get(&id.log_key()).and_then(|one| one.log.upgrade());
+        let log = self.state.listed.lock().closed.get(&id.log_key()).and_then(|one| one.log.upgrade());
         log.is_some_and(|log| log.has_failed() && log.directory().ends_with(id.partition.to_string()))
     }
 
     /// Syncs the logs with entries in the closed file. Returns those that have failed or were removed.
     fn sync_closed_logs(&self) -> Result<BTreeSet<LogKey>, Error> {
-        let mut listed = self.state().listed.lock().closed.clone();
+        let mut listed = self.state.listed.lock().closed.clone();
         let is_unsynced = |_: &LogKey, one: &mut ListedLog| one.log.upgrade().is_none_or(|log| log.synced() < one.end);
         listed.retain(is_unsynced);
         let logs: Vec<_> =
@@ -300,7 +297,7 @@ impl Journal {
         for (log, flushed) in logs.iter().zip(Log::flush_together(&logs)) {
             if !log.is_offline() {
                 flushed?;
-                self.state().synced.lock().insert((log.topic_id(), log.topic_partition.partition));
+                self.state.synced.lock().insert((log.topic_id(), log.topic_partition.partition));
             }
         }
         listed.retain(is_unsynced);
@@ -310,7 +307,7 @@ impl Journal {
     /// Makes entries durable in their segments, or else in files of their own. Returns the segments of those that have no place.
     fn restore(&self, contents: &JournalContents, target: Target) -> Result<BTreeSet<SegmentId>, Error> {
         let disk = &self.shared.disk;
-        let directory = &self.state().directory;
+        let directory = &self.state.directory;
         let file_system = &self.shared.file_system;
         let segments: Vec<_> = contents.segments.iter().collect();
         if segments.len() >= self.shared.tuning.synced_together_min
@@ -331,8 +328,8 @@ impl Journal {
             let mut round = Round::new();
             runs.add_to(&mut round, id);
             let mut own = Vec::new();
-            let written = file::write_whole(disk, directory, &self.state().numbers, round, &mut own);
-            self.state().listed.lock().kept.entry(id.log_key()).or_default().extend(own.clone());
+            let written = file::write_whole(disk, directory, &self.state.numbers, round, &mut own);
+            self.state.listed.lock().kept.entry(id.log_key()).or_default().extend(own.clone());
             written?;
             let TopicPartition { topic, partition } = &id.partition;
             warn!(%topic, %partition, path = %own[0].display(), %error, "keeping records in the journal until their segment can be written");
@@ -343,7 +340,7 @@ impl Journal {
     }
 
     pub(super) fn restore_kept(&self, key: LogKey, target: Target) -> Result<(), Error> {
-        self.empty_kept(key, |id, runs| runs.restore(&self.shared.disk, &self.state().directory, id, target))
+        self.empty_kept(key, |id, runs| runs.restore(&self.shared.disk, &self.state.directory, id, target))
     }
 
     /// Offers the kept entries of a log to `place`. Those that it leaves become unplaced.
@@ -352,7 +349,7 @@ impl Journal {
         key: LogKey,
         place: impl Fn(&SegmentId, &Runs) -> Result<bool, Error>,
     ) -> Result<(), Error> {
-        let Some(paths) = self.state().listed.lock().kept.get(&key).cloned() else { return Ok(()) };
+        let Some(paths) = self.state.listed.lock().kept.get(&key).cloned() else { return Ok(()) };
         let mut unplaced = JournalContents::default();
         for (id, runs) in JournalContents::read(&paths)?.segments {
             if !place(&id, &runs)? && self.is_expected(key) {
@@ -360,7 +357,7 @@ impl Journal {
             }
         }
         self.hold_unplaced(unplaced, &paths)?;
-        self.state().listed.lock().kept.remove(&key);
+        self.state.listed.lock().kept.remove(&key);
         Ok(())
     }
 }

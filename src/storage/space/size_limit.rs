@@ -24,7 +24,7 @@ pub struct SizeLimit {
 }
 
 impl SizeLimit {
-    pub(super) fn new(max_size: Option<MaxSize>) -> SizeLimit {
+    pub(crate) fn new(max_size: Option<MaxSize>) -> SizeLimit {
         SizeLimit {
             max_size,
             max_bytes: AtomicU64::new(u64::MAX),
@@ -40,12 +40,12 @@ impl SizeLimit {
         Some(self.max_bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes < u64::MAX)
     }
 
-    pub(super) fn is_set(&self) -> bool {
+    pub(crate) fn is_set(&self) -> bool {
         self.max_size.is_some()
     }
 
     /// Lets a percentage follow a volume that has grown.
-    pub(super) fn set_file_system(&self, total_bytes: u64) {
+    pub(crate) fn set_file_system(&self, total_bytes: u64) {
         self.max_bytes.store(self.max_size.map_or(u64::MAX, |size| size.bytes(total_bytes)), Ordering::Relaxed);
     }
 
@@ -66,7 +66,7 @@ impl SizeLimit {
     }
 
     /// To be called before a measurement. Retention is not woken again before [`allow_growth`](SizeLimit::allow_growth).
-    pub(super) fn begin_measurement(&self) {
+    pub(crate) fn begin_measurement(&self) {
         self.room_bytes.store(u64::MAX, Ordering::Relaxed);
         self.grown_bytes.store(0, Ordering::Relaxed);
     }

@@ -15,13 +15,13 @@ mod checkpoints;
 mod erasure;
 mod file;
 mod format;
-pub(super) mod replay;
+pub(crate) mod replay;
 #[cfg(test)]
 mod tests;
 mod unplaced;
 
 use crate::runtime::logging::warn;
-use crate::shared::Shared;
+use crate::segment::shared::Shared;
 use crate::system::FileExt;
 use crate::types::{Offset, PartitionIndex, TimestampMs, TopicId};
 use crate::{Log, Position};
@@ -41,11 +41,12 @@ const ROUND_BYTES_MAX: usize = 2 << 20;
 #[derive(Clone, Debug)]
 pub struct Journal {
     shared: Arc<Shared>,
+    state: Arc<JournalState>,
 }
 
 /// The state behind all [`Journal`]s of a directory.
 #[derive(Debug, Default)]
-pub(crate) struct JournalState {
+struct JournalState {
     directory: PathBuf,
     /// Files may be created and written.
     is_running: AtomicBool,
@@ -83,21 +84,16 @@ struct ListedLog {
     end: Offset,
 }
 
-impl JournalState {
-    pub(crate) fn new(directory: &Path) -> JournalState {
-        JournalState { directory: directory.to_owned(), ..JournalState::default() }
-    }
-}
-
 impl Journal {
-    pub(crate) fn new(shared: &Arc<Shared>) -> Journal {
-        Journal { shared: shared.clone() }
+    pub(crate) fn new(shared: &Arc<Shared>, directory: &Path) -> Journal {
+        let state = JournalState { directory: directory.to_owned(), ..JournalState::default() };
+        Journal { shared: shared.clone(), state: Arc::new(state) }
     }
 
     /// Makes the records of these logs durable. Returns the journaled position of each; `None` if it needs [`Log::flush`]. Blocks.
     pub fn sync(&self, logs: &[&Arc<Log>]) -> Vec<Option<Position>> {
         let mut journaled = vec![None; logs.len()];
-        let mut active = self.state().active.lock();
+        let mut active = self.state.active.lock();
         let mut rest = logs.iter().enumerate().peekable();
         while rest.peek().is_some() && self.is_running() {
             let room_bytes = active.as_ref().map_or(0, JournalFile::room_bytes);
@@ -121,7 +117,7 @@ impl Journal {
                 journaled[at] = Some(end);
             }
             if file.room_bytes() < file.length / 4 {
-                self.state().needs_room.store(true, Ordering::Relaxed);
+                self.state.needs_room.store(true, Ordering::Relaxed);
             }
         }
         journaled
@@ -129,17 +125,17 @@ impl Journal {
 
     /// Whether [`make_room`](Journal::make_room) is due.
     pub fn needs_room(&self) -> bool {
-        self.state().needs_room.load(Ordering::Relaxed)
+        self.state.needs_room.load(Ordering::Relaxed)
     }
 
     /// The logs that checkpoints have synced since the last call. Their entries no longer prove that.
     pub fn take_synced_logs(&self) -> BTreeSet<(TopicId, PartitionIndex)> {
-        std::mem::take(&mut self.state().synced.lock())
+        std::mem::take(&mut self.state.synced.lock())
     }
 
     /// Marks the last round as complete. To be called when no further one has followed for a while. Blocks.
     pub fn seal(&self) {
-        if let Some(file) = self.state().active.lock().as_mut().filter(|_| self.is_running()) {
+        if let Some(file) = self.state.active.lock().as_mut().filter(|_| self.is_running()) {
             file.seal(&self.shared.disk);
         }
     }
@@ -154,7 +150,7 @@ impl Journal {
         let position = log.sync_state.journaled_bytes().checked_sub(segment.base_bytes)?;
         let size = end.bytes.checked_sub(segment.base_bytes + position)?;
         if (round.size_bytes() + ENTRY_HEADER_BYTES_MAX) as u64 + size > room_bytes {
-            self.state().needs_room.store(true, Ordering::Relaxed);
+            self.state.needs_room.store(true, Ordering::Relaxed);
             return None;
         }
         let map = segment.map();
@@ -169,7 +165,7 @@ impl Journal {
         };
         {
             // Under the lock: a log that is being replaced goes offline first, and is then looked up here.
-            let mut listed = self.state().listed.lock();
+            let mut listed = self.state.listed.lock();
             log.check_online().ok()?;
             let new = || ListedLog { log: Arc::downgrade(log), first_segment: segment.base_offset, end: end.offset };
             listed.active.entry((log.topic_id(), log.topic_partition.partition)).or_insert_with(new).end = end.offset;
@@ -184,10 +180,6 @@ impl Journal {
     }
 
     fn is_running(&self) -> bool {
-        self.state().is_running.load(Ordering::Acquire)
-    }
-
-    fn state(&self) -> &JournalState {
-        &self.shared.journal
+        self.state.is_running.load(Ordering::Acquire)
     }
 }

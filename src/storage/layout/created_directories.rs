@@ -6,7 +6,7 @@
 //!
 //! A power failure can take the newest lines. If somebody then removes such a directory, a single broker takes the partition for empty.
 
-use crate::directory::partition_directory::parse_directory_name;
+use crate::layout::partition_directory::parse_directory_name;
 use crate::runtime::{Disk, DiskMutex};
 use crate::types::{Offset, TopicPartition};
 use crate::{Error, checkpoint};

@@ -17,6 +17,8 @@ use std::path::{Path, PathBuf};
 
 /// The file with the topic id.
 pub(crate) const METADATA: &str = "partition.metadata";
+/// The file with the start of a log that has offloaded records.
+pub(crate) const TIERED: &str = "klamm.tiered";
 /// The directory of the cluster's metadata log.
 pub(crate) const CLUSTER_METADATA: &str = METADATA_FOLDER;
 /// Ends the names of directories that will be deleted.
@@ -49,7 +51,7 @@ impl FoundPartition {
 
     /// Whether its log may have offloaded records.
     pub fn is_tiered(&self) -> bool {
-        self.path.join(crate::log::tiered::FILE_NAME).exists()
+        self.path.join(TIERED).exists()
     }
 }
 
@@ -80,7 +82,7 @@ pub(crate) fn directories(directory: &Path) -> Result<Vec<String>, Error> {
 }
 
 /// The directories and links of deleted partitions.
-pub(super) fn deleted(directory: &Path) -> Result<Vec<PathBuf>, Error> {
+pub(crate) fn deleted(directory: &Path) -> Result<Vec<PathBuf>, Error> {
     let names = sorted_names(directory)?.into_iter().filter(|name| name.ends_with(DELETE));
     Ok(names.map(|name| directory.join(name)).filter(|path| path.is_symlink() || path.is_dir()).collect())
 }

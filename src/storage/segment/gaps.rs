@@ -9,20 +9,21 @@
 //! A log that loses both this file and a segment shows no damage. A replica that is repaired from it sets those records aside.
 
 use super::scanner::{Scanned, Scanner};
-use crate::recovery::WIDE_GAP_MIN;
-use crate::runtime::{Disk, ReadMode, not_in_memory};
+use crate::runtime::Disk;
+use crate::segment::stored::last_batch;
 use crate::segment::{LOG, Segment, file_path};
-use crate::set_aside::last_batch;
 use crate::types::Offset;
-use crate::{Error, Log, Position, checkpoint};
+use crate::{Error, checkpoint};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 pub(crate) const FILE_NAME: &str = "klamm.gaps";
 /// A file of release bc0de13f.
 pub(crate) const OBSOLETE_COPY: &str = "klamm.gaps.copy";
+
+/// A follower also leaves a gap between segments if only the end of its next batch is beyond an index. A batch has fewer than 2^25 records.
+pub(crate) const WIDE_GAP_MIN: i64 = (1 << 31) - (1 << 25);
 
 /// The contents of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,12 +54,16 @@ impl Gaps {
     }
 
     /// Writes the file if it is lost or outdated.
-    pub(crate) fn restore(log: &Log, cleaned: Offset) -> Result<(), Error> {
-        let (directory, segments) = (log.directory(), log.segments.load());
-        if segments.len() == 1 || Gaps::stored(&directory, cleaned)?.is_some() {
+    pub(crate) fn restore(
+        disk: &Disk,
+        directory: &Path,
+        cleaned: Offset,
+        segments: &[Arc<Segment>],
+    ) -> Result<(), Error> {
+        if segments.len() == 1 || Gaps::stored(directory, cleaned)?.is_some() {
             return Ok(());
         }
-        match Gaps::possible(&segments, cleaned).write(&log.shared.disk, &directory) {
+        match Gaps::possible(segments, cleaned).write(disk, directory) {
             Err(error) if error.is_disk_full() => Ok(()),
             other => other,
         }
@@ -104,36 +109,6 @@ pub(crate) fn exist(directory: &Path) -> bool {
 
 pub(crate) fn remove(disk: &Disk, directory: &Path) -> Result<(), Error> {
     checkpoint::remove(disk, &directory.join(FILE_NAME))
-}
-
-impl Log {
-    /// Fails if a read would pass a gap at the end of a closed segment that counts as damage. Otherwise consumers
-    /// would skip lost records, and followers and the bucket would copy the gap.
-    #[cold]
-    pub(crate) fn check_gap(
-        &self,
-        segment: &Segment,
-        gap: Range<Offset>,
-        bound: Position,
-        mode: ReadMode,
-    ) -> Result<(), Error> {
-        let (base, start) = (segment.base_offset, gap.start.max(segment.base_offset));
-        if segment.is_end_checked.load(Ordering::Relaxed) || segment.end_below(bound.bytes) < segment.end() {
-            return Ok(());
-        }
-        let (directory, path) = (self.directory(), segment.path(&self.directory(), LOG));
-        if mode == ReadMode::Memory {
-            return Err(Error::io("read", &path)(not_in_memory()));
-        }
-        let is_missing = lacks_end(&directory, base..gap.end, self.cleaned())?;
-        // The cleaner or retention may have replaced the segment, and the list of gaps with it.
-        if is_missing && !segment.is_replaced() && self.segments.load().iter().any(|one| one.key == segment.key) {
-            *self.damage.suspect.lock() = Some(start);
-            return Err(Error::Corrupt { path, what: format!("the records from offset {start} on are missing") });
-        }
-        segment.is_end_checked.store(true, Ordering::Relaxed);
-        Ok(())
-    }
 }
 
 /// The offset after the last intact batch of a segment.

@@ -12,28 +12,18 @@
 //! If a log loses its first segments, and also this file or both copies of its epochs, the loss looks like retention. If that replica
 //! leads, the others and the bucket delete those records too.
 
-use crate::directory::checkpoint_files::{RECOVERY_POINTS, predates_checksums};
-use crate::directory::provenance::Provenance;
 use crate::runtime::Disk;
 use crate::{Error, checkpoint};
 use std::path::Path;
 
-pub(super) const FILE_NAME: &str = "klamm.epochs";
+pub(crate) const FILE_NAME: &str = "klamm.epochs";
 
-pub(super) fn exists(directory: &Path) -> bool {
+pub(crate) fn exists(directory: &Path) -> bool {
     directory.join(FILE_NAME).exists()
 }
 
-/// Whether the logs of a data directory can be checked. After a power failure, 0.3.0 may have its epochs from before a deletion: it did not
-/// sync them, and wrote no checksums. A plain copy has such epochs only if a segment vanished between the listing and its copy.
-pub(super) fn holds(directory: &Path, provenance: Provenance) -> bool {
-    let is_earlier_version =
-        || checkpoint::read_offsets(&directory.join(RECOVERY_POINTS)).is_ok_and(|found| predates_checksums(&found));
-    exists(directory) && !(matches!(provenance, Provenance::PowerLoss | Provenance::Copy) && is_earlier_version())
-}
-
 /// Creates the file, unless the disk is full.
-pub(super) fn create(disk: &Disk, directory: &Path) -> Result<(), Error> {
+pub(crate) fn create(disk: &Disk, directory: &Path) -> Result<(), Error> {
     match checkpoint::replace_unsynced(disk, &directory.join(FILE_NAME), b"") {
         Err(error) if error.is_disk_full() || error.lacks_descriptors() => Ok(()),
         other => other,
@@ -41,7 +31,7 @@ pub(super) fn create(disk: &Disk, directory: &Path) -> Result<(), Error> {
 }
 
 /// Removes the file durably, which needs no disk space.
-pub(super) fn remove(disk: &Disk, directory: &Path) -> Result<(), Error> {
+pub(crate) fn remove(disk: &Disk, directory: &Path) -> Result<(), Error> {
     checkpoint::remove(disk, &directory.join(FILE_NAME))?;
     match checkpoint::sync_directory(disk, directory) {
         Err(error) if error.is_disk_full() || error.lacks_descriptors() => Ok(()),

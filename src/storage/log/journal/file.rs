@@ -9,7 +9,7 @@
 use super::LogKey;
 use super::erasure::{Erasures, StaleLaps};
 use super::format::{self, BLOCK_BYTES, Round};
-use crate::directory::partition_directory;
+use crate::layout::partition_directory;
 use crate::runtime::Disk;
 use crate::types::Offset;
 use crate::{Error, checkpoint, system};

@@ -6,34 +6,36 @@ use crate::log::Log;
 use crate::log::read::{FoundRecord, Minimum, Slice};
 use crate::record::{BatchInfo, BatchView};
 use crate::runtime::{FileReader, FileSlice, Presence, ReadMode};
+use crate::segment::file_cache::{OpenSegment, active_key};
 use crate::segment::headers::Headers;
 use crate::segment::index::{self, Search};
 use crate::segment::{self, Segment, SegmentSource};
 use crate::types::{Offset, TimestampMs};
 use crate::{Error, LogReadError};
 use bytes::Bytes;
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The part of a segment that may be read, and how to read it.
-pub(crate) struct SegmentReader<'a> {
-    pub(crate) log: &'a Log,
-    pub(crate) segment: &'a Segment,
-    pub(crate) source: SegmentSource,
-    pub(crate) reader: &'a FileReader,
+pub(super) struct SegmentReader<'a> {
+    pub(super) log: &'a Log,
+    pub(super) segment: &'a Segment,
+    pub(super) source: SegmentSource,
+    pub(super) reader: &'a FileReader,
     /// No search begins before this position, where damage ends.
-    pub(crate) start: u64,
-    pub(crate) end: u64,
+    pub(super) start: u64,
+    pub(super) end: u64,
     /// Everything below that this read needs is in memory.
-    pub(crate) present_end: u64,
+    pub(super) present_end: u64,
 }
 
 /// Batches to return.
-pub(crate) struct FoundBatches {
-    pub(crate) slice: Slice,
+pub(super) struct FoundBatches {
+    pub(super) slice: Slice,
     /// The offset of the next batch; `None` if these are the last ones in the readable part of the segment.
-    pub(crate) next_offset: Option<Offset>,
+    pub(super) next_offset: Option<Offset>,
 }
 
 /// Usually, a search reads fewer bytes before it reaches the batch.
@@ -52,7 +54,7 @@ impl SegmentReader<'_> {
     /// The end of the range from `from` on that is certainly in memory. Reads through a memory map need this, because they cannot
     /// detect a missing page. If a page is missing the result is 0: each access then uses a read call, which can.
     #[inline]
-    pub(crate) fn find_present_end(&self, from: Offset, bytes_max: usize) -> Result<u64, LogReadError> {
+    pub(super) fn find_present_end(&self, from: Offset, bytes_max: usize) -> Result<u64, LogReadError> {
         if from >= self.log.synced() {
             return Ok(self.end);
         }
@@ -81,7 +83,7 @@ impl SegmentReader<'_> {
 
     /// The first batch that ends at or after `offset`, and its position.
     #[inline]
-    pub(crate) fn find(&self, offset: Offset) -> Result<Option<(u64, BatchInfo)>, LogReadError> {
+    pub(super) fn find(&self, offset: Offset) -> Result<Option<(u64, BatchInfo)>, LogReadError> {
         let cached = self.segment.cached_batch(offset);
         if let Some((position, batch)) = cached.filter(|(p, b)| p + u64::from(b.size_bytes) <= self.end) {
             return Ok(Some((position, batch)));
@@ -107,9 +109,22 @@ impl SegmentReader<'_> {
     fn indexed(&self, search: Search) -> Result<u64, LogReadError> {
         let found = match &self.source {
             SegmentSource::Closed(open) => open.index.find(search, self.reader),
-            SegmentSource::Active { file, .. } => self.segment.find_in_active(search, self.log, file, self.reader),
+            SegmentSource::Active { file, .. } => {
+                self.segment.find_in_active(search, &self.log.shared.files, self.reader, || self.open_unloaded(file))
+            }
         };
         found.map_err(|e| self.read_error(e))
+    }
+
+    #[cold]
+    fn open_unloaded(&self, file: &Arc<File>) -> Result<Arc<OpenSegment>, Error> {
+        let (log, files) = (self.log, &self.log.shared.files);
+        let open = self.segment.open_unloaded(files, file, &log.directory(), log.config().index_interval_bytes);
+        if self.segment.index().read().is_none() || log.is_offline() {
+            // The roll or the removal may have cleared the cache too early.
+            files.remove(active_key(self.segment.key));
+        }
+        open
     }
 
     fn next(&self, headers: &mut Headers<'_>) -> Result<Option<(u64, BatchInfo)>, LogReadError> {
@@ -118,7 +133,7 @@ impl SegmentReader<'_> {
 
     /// Returns batches from position `start` on, where the batch `first` begins.
     #[inline]
-    pub(crate) fn read(
+    pub(super) fn read(
         &self,
         start: u64,
         first: &BatchInfo,
@@ -184,7 +199,7 @@ impl SegmentReader<'_> {
     }
 
     /// The first record at or above `log_start` with a timestamp of at least `at`.
-    pub(crate) fn first_record_since(
+    pub(super) fn first_record_since(
         &self,
         at: TimestampMs,
         log_start: Offset,
@@ -214,13 +229,13 @@ impl SegmentReader<'_> {
     }
 
     /// The largest timestamp of the records of a batch; `None` if they cannot be read.
-    pub(crate) fn newest_in(&self, position: u64, batch: &BatchInfo) -> Result<Option<TimestampMs>, LogReadError> {
+    pub(super) fn newest_in(&self, position: u64, batch: &BatchInfo) -> Result<Option<TimestampMs>, LogReadError> {
         let bytes = self.bytes(position, position + u64::from(batch.size_bytes))?;
         Ok(BatchView::parse(&bytes).ok().and_then(|view| view.newest_timestamp()))
     }
 
     /// The first record of a batch that has a timestamp of at least `at` and an offset of at least `log_start`.
-    pub(crate) fn record_in(
+    pub(super) fn record_in(
         &self,
         position: u64,
         batch: &BatchInfo,

@@ -11,9 +11,9 @@
 
 use super::gaps::Gaps;
 use crate::Error;
-use crate::log::epochs::{EpochStart, epoch_at};
+use crate::epochs::{EpochStart, epoch_at};
 use crate::record::{BatchInfo, BatchView, EndMarker, HEADER_BYTES, record_size};
-use crate::recovery::WIDE_GAP_MIN;
+use crate::segment::gaps::WIDE_GAP_MIN;
 use crate::system::{self, FileExt};
 use crate::types::{LeaderEpoch, Offset};
 use bytes::Buf;
@@ -24,12 +24,12 @@ use std::path::{Path, PathBuf};
 
 const PAGE_BYTES: usize = 4096;
 const BLOCK_BYTES: usize = 1 << 20;
-pub(super) const LENGTH_AT: usize = 8;
-pub(super) const MAGIC_AT: usize = 16;
-pub(super) const CRC_AT: usize = 17;
-pub(super) const LAST_OFFSET_DELTA_AT: usize = 23;
-pub(super) const RECORD_COUNT_AT: usize = 57;
-pub(super) const CHECKSUMMED_FROM: u64 = 21;
+pub(crate) const LENGTH_AT: usize = 8;
+pub(crate) const MAGIC_AT: usize = 16;
+pub(crate) const CRC_AT: usize = 17;
+pub(crate) const LAST_OFFSET_DELTA_AT: usize = 23;
+pub(crate) const RECORD_COUNT_AT: usize = 57;
+pub(crate) const CHECKSUMMED_FROM: u64 = 21;
 /// More batches that contradict the list of epochs are no damage: Apache Kafka can leave a wrong list.
 const OUTVOTED_BATCHES_MAX: usize = 16;
 const EIO: i32 = 5;
@@ -81,7 +81,7 @@ impl Scanner {
         Scanner::for_file(file, path, base_offset)
     }
 
-    pub(super) fn for_file(file: Option<File>, path: &Path, base_offset: Offset) -> Result<Scanner, Error> {
+    pub(crate) fn for_file(file: Option<File>, path: &Path, base_offset: Offset) -> Result<Scanner, Error> {
         let status = file.as_ref().map(File::metadata).transpose().map_err(Error::io("inspect", path))?;
         let length = status.map_or(0, |status| status.len());
         let block_bytes = (length.min(BLOCK_BYTES as u64) as usize).next_multiple_of(PAGE_BYTES).max(2 * PAGE_BYTES);
@@ -319,7 +319,7 @@ impl Scanner {
     }
 
     /// Whether nothing follows a span in its log.
-    pub(super) fn is_at_log_end(&self, span: &Span) -> bool {
+    pub(crate) fn is_at_log_end(&self, span: &Span) -> bool {
         self.end_offset.is_none() && span.bytes.end == self.bytes.end
     }
 

@@ -16,7 +16,6 @@ use crate::config::MaxSize;
 use crate::runtime::logging::{debug, error, info};
 use crate::runtime::{Disk, DiskMutex, Space, is_disk_full};
 use crate::types::TimestampMs;
-use crate::usage::DirectoryUsage;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -76,7 +75,7 @@ impl DiskReserve {
         }
     }
 
-    pub(super) fn with_max_size(mut self, max_size: Option<MaxSize>) -> DiskReserve {
+    pub(crate) fn with_max_size(mut self, max_size: Option<MaxSize>) -> DiskReserve {
         self.size_limit = SizeLimit::new(max_size);
         self.resolve_limit();
         self
@@ -86,12 +85,12 @@ impl DiskReserve {
         &self.size_limit
     }
 
-    /// Measures a directory that has a limit, and returns that too. Blocks on the disk.
-    pub fn measure(&self) -> Option<(DirectoryUsage, u64)> {
+    /// Returns the directory and its limit, if it has one. Blocks on the disk.
+    pub(crate) fn begin_measurement(&self) -> Option<(&Path, u64)> {
         self.resolve_limit();
         let max_bytes = self.size_limit.max_bytes()?;
         self.size_limit.begin_measurement();
-        Some((DirectoryUsage::measure(&self.path), max_bytes))
+        Some((&self.path, max_bytes))
     }
 
     fn resolve_limit(&self) {

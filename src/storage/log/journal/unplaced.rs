@@ -13,7 +13,7 @@ use super::file;
 use super::format::SegmentId;
 use super::replay::{JournalContents, Runs, Target};
 use super::{Journal, LogKey};
-use crate::directory::partition_directory;
+use crate::layout::partition_directory;
 use crate::record::BatchInfo;
 use crate::runtime::logging::warn;
 use crate::set_aside::keep_topic_name;
@@ -39,22 +39,22 @@ pub(super) struct Unplaced {
 impl Journal {
     /// Keeps the unplaced entries of a log, from the first attempt to open it until that succeeds.
     pub(crate) fn expect_log(&self, key: LogKey) {
-        let mut unplaced = self.state().unplaced.lock();
+        let mut unplaced = self.state.unplaced.lock();
         unplaced.expected.insert(key);
         unplaced.unclaimed.remove(&key);
     }
 
     /// Gives up all entries of a log that was deleted.
     pub(crate) fn abandon_log(&self, key: LogKey) {
-        self.state().unplaced.lock().expected.remove(&key);
-        let is_kept = self.state().listed.lock().kept.contains_key(&key);
+        self.state.unplaced.lock().expected.remove(&key);
+        let is_kept = self.state.listed.lock().kept.contains_key(&key);
         self.mark_unclaimed(is_kept.then_some(key));
         self.record_erasure(key, Offset(i64::MAX));
     }
 
     /// Lets [`prune_unplaced`](Journal::prune_unplaced) drop the kept entries of these logs, if they have no segment by then.
     pub(super) fn mark_unclaimed(&self, keys: impl IntoIterator<Item = LogKey>) {
-        self.state().unplaced.lock().unclaimed.extend(keys);
+        self.state.unplaced.lock().unclaimed.extend(keys);
     }
 
     /// Sets aside the unplaced records of a log, unless they are below `start`.
@@ -64,7 +64,7 @@ impl Journal {
         topic_id: TopicId,
         start: Offset,
     ) -> Result<(), Error> {
-        let unplaced = &mut *self.state().unplaced.lock();
+        let unplaced = &mut *self.state.unplaced.lock();
         let at = |base| SegmentId { partition: name.clone(), topic_id, base_offset: Offset(base) };
         while let Some((id, runs)) = unplaced.contents.segments.range(at(i64::MIN)..=at(i64::MAX)).next() {
             self.set_aside(id, runs, start)?;
@@ -87,10 +87,10 @@ impl Journal {
 
     /// Drops all unplaced entries but those of the expected logs. To be called after `logs` were opened, and before appends to them.
     pub(crate) fn prune_unplaced(&self) -> Result<(), Error> {
-        let unclaimed = std::mem::take(&mut self.state().unplaced.lock().unclaimed);
+        let unclaimed = std::mem::take(&mut self.state.unplaced.lock().unclaimed);
         let still_kept = unclaimed.into_iter().filter(|key| self.restore_kept(*key, Target::Original).is_err());
         self.mark_unclaimed(Vec::from_iter(still_kept));
-        let unplaced = &mut *self.state().unplaced.lock();
+        let unplaced = &mut *self.state.unplaced.lock();
         let keys = unplaced.contents.segments.keys().map(SegmentId::log_key);
         unplaced.unsaved.extend(keys.filter(|key| !unplaced.expected.contains(key)));
         unplaced.contents.segments.retain(|id, _| unplaced.expected.contains(&id.log_key()));
@@ -99,7 +99,7 @@ impl Journal {
 
     /// Whether a replay could overwrite a log, because [`prune_unplaced`](Journal::prune_unplaced) has failed.
     pub(crate) fn has_outdated_entries(&self, log: &Log) -> bool {
-        self.state().unplaced.lock().unsaved.contains(&(log.topic_id(), log.topic_partition.partition))
+        self.state.unplaced.lock().unsaved.contains(&(log.topic_id(), log.topic_partition.partition))
     }
 
     /// Takes over entries, and removes the `files` that they come from.
@@ -107,7 +107,7 @@ impl Journal {
         if contents.segments.is_empty() {
             return file::remove(&self.shared.disk, files);
         }
-        let unplaced = &mut *self.state().unplaced.lock();
+        let unplaced = &mut *self.state.unplaced.lock();
         unplaced.unsaved.extend(contents.segments.keys().map(SegmentId::log_key));
         unplaced.contents.merge(contents);
         unplaced.files.extend_from_slice(files);
@@ -126,7 +126,7 @@ impl Journal {
     ) -> Result<(), Error> {
         match self.hold_unplaced(contents, files) {
             Err(error) if error.is_disk_full() && self.has_unplaced() => {
-                self.state().unplaced.lock().unsaved.extend(logs);
+                self.state.unplaced.lock().unsaved.extend(logs);
                 Ok(())
             }
             other => other,
@@ -138,10 +138,8 @@ impl Journal {
         let batches = Vec::from_iter(runs.batches().copied());
         let Some(offsets) = offsets_of(&batches).filter(|offsets| offsets.end > start) else { return Ok(()) };
         let disk = &self.shared.disk;
-        let directory = self
-            .state()
-            .directory
-            .join(partition_directory::unique_name(&id.partition, partition_directory::TRUNCATED));
+        let directory =
+            self.state.directory.join(partition_directory::unique_name(&id.partition, partition_directory::TRUNCATED));
         disk.create_folder(&directory).map_err(Error::io("create", &directory))?;
         partition_directory::write_topic_id(disk, &directory, id.topic_id)
             .and_then(|()| keep_topic_name(disk, &directory, &id.partition.topic))
@@ -150,7 +148,7 @@ impl Journal {
             })
             // The journal still has the records, and each attempt on a full disk would leave a directory.
             .inspect_err(|_| _ = disk.remove_folder(&directory))?;
-        checkpoint::sync_directory(disk, &self.state().directory)?;
+        checkpoint::sync_directory(disk, &self.state.directory)?;
         let TopicPartition { topic, partition } = &id.partition;
         warn!(
             %topic, %partition, offset = %offsets.start, path = %directory.display(),
@@ -160,11 +158,11 @@ impl Journal {
     }
 
     pub(super) fn is_expected(&self, key: LogKey) -> bool {
-        self.state().unplaced.lock().expected.contains(&key)
+        self.state.unplaced.lock().expected.contains(&key)
     }
 
     pub(super) fn has_unplaced(&self) -> bool {
-        !self.state().unplaced.lock().files.is_empty()
+        !self.state.unplaced.lock().files.is_empty()
     }
 
     fn save(&self, unplaced: &mut Unplaced) -> Result<(), Error> {
@@ -174,7 +172,7 @@ impl Journal {
         let disk = &self.shared.disk;
         let old = unplaced.files.len();
         if !unplaced.contents.segments.is_empty() {
-            let state = self.state();
+            let state = &self.state;
             file::write_whole(
                 disk,
                 &state.directory,
