@@ -73,6 +73,7 @@ pub use replicas::follower::{Branch, Continuation, FetchState, FetchedRecords};
 pub use replicas::follower_state::{Fetcher, IsrChange, IsrChangeResult};
 pub use replicas::isr_queue::IsrCriteria;
 pub use replicas::link_faults::Remedy;
+pub use replicas::moves::RemainingReplicas;
 pub use replicas::truncation::FollowerTruncation;
 pub use role::{Role, Suspension};
 pub use topic_cursor::TopicCursor;

@@ -18,7 +18,7 @@ use super::maintenance::flushes::FlushQueue;
 use super::maintenance::max_size::SizeReport;
 use super::maintenance::rounds::RoundQueue;
 use super::replicas::isr_queue::{IsrChanges, IsrCriteria};
-use super::replicas::machine::SharedMachine;
+use super::replicas::machine::Machine;
 use super::topic_cursor::{ChangedTopics, Plan, TopicCursor, TopicVersions};
 use super::{Error, LookupError};
 use crate::config::{BrokerConfig, DynamicSettings, LogConfig};
@@ -334,7 +334,7 @@ impl PartitionManager {
 
     /// Notes which brokers share this machine. Returns whether that has changed, so that other records may have to wait for the disk.
     fn apply_machine(&self, image: &ClusterImage) -> bool {
-        let machine = SharedMachine::find(image, self.local).map(Arc::new);
+        let machine = Machine::find(image, self.local).map(Arc::new);
         self.background.isr.machine.swap(machine.clone()) != machine
     }
 

@@ -16,6 +16,7 @@ mod executor;
 mod history;
 mod ledger;
 mod mirror;
+mod moves;
 mod network;
 mod node;
 mod one_machine;
@@ -67,6 +68,11 @@ fn no_partial_failure_stops_what_does_not_need_the_failed_part() {
 #[test]
 fn no_power_failure_of_a_shared_machine_loses_a_record() {
     runner::run_all(seeds(6), |plan| runner::violation_in(|| one_machine::run(plan, Node::on_shared_machine)));
+}
+
+#[test]
+fn no_power_failure_loses_a_record_just_as_a_partition_is_left_on_one_machine() {
+    runner::run_all(seeds(2 * moves::CASE_COUNT), |plan| runner::violation_in(|| moves::run(plan)));
 }
 
 #[test]

@@ -220,8 +220,8 @@ pub(super) async fn cancel(
         }
     }
     cancelled?;
+    let mut left = wait_briefly(cluster, moves).await?;
     // The controller lets a replacement wait if it drops an eligible replica, which Metadata does not show.
-    let mut left = if replacements.is_empty() { Vec::new() } else { list(cluster).await? };
     left.retain(|one| replacements.contains_key(&one.partition));
     eprintln!("cancelled {}", plural(moves.len().saturating_sub(left.len()), "move"));
     if !unclean.is_empty() {
@@ -236,6 +236,20 @@ pub(super) async fn cancel(
         )));
     }
     Ok(true)
+}
+
+/// Gives cancelled moves time to end, and returns those that have not. If the replicas that stay share a machine, one is synced first.
+async fn wait_briefly(cluster: &mut Cluster, cancelled: &[Ongoing]) -> Result<Vec<Ongoing>, Error> {
+    let cancelled: BTreeSet<&Partition> = cancelled.iter().map(|one| &one.partition).collect();
+    let deadline = Instant::now() + METADATA_DELAY_MAX;
+    loop {
+        let mut left = list(cluster).await?;
+        left.retain(|one| cancelled.contains(&one.partition));
+        if left.is_empty() || Instant::now() >= deadline {
+            return Ok(left);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Starts moves, which are sorted by topic.

@@ -3,7 +3,7 @@
 
 use super::follower_fetches::FollowerFetches;
 use super::follower_state::Fetcher;
-use super::machine::SharedMachine;
+use super::machine::Machine;
 use crate::peers::LinkFaults;
 use crate::runtime::metrics::Counter;
 use crate::types::{BrokerEpoch, BrokerId};
@@ -24,7 +24,7 @@ pub(crate) struct IsrQueue<P> {
     criteria: ArcSwap<IsrCriteria>,
     pub(super) link_faults: ArcSwap<LinkFaults>,
     /// As of the image that is being applied, or was applied last.
-    pub(crate) machine: ArcSwapOption<SharedMachine>,
+    pub(crate) machine: ArcSwapOption<Machine>,
     pub(crate) fetches: FollowerFetches,
     pub(crate) changes: IsrChanges,
 }

@@ -5,15 +5,16 @@
 //!
 //! Invariants:
 //! * brokers share a machine only if they have registered the same boot id;
-//! * followers wait only if that election could miss the leader's log.
+//! * followers wait only if that election could miss the leader's log;
+//! * a replica that can end a reassignment (`moves`) is one that waits.
 
 use crate::leadership::Leadership;
 use crate::metadata::{Broker, ClusterImage};
 use crate::types::BrokerId;
 
-/// A machine with several brokers, of which this broker is one.
+/// The machine of this broker.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct SharedMachine {
+pub(crate) struct Machine {
     pub(crate) local: BrokerId,
     /// Including the local one.
     pub(crate) brokers: Vec<BrokerId>,
@@ -21,26 +22,38 @@ pub(crate) struct SharedMachine {
     pub(crate) are_logs_compared: bool,
 }
 
-impl SharedMachine {
-    /// The machine of the broker `local`; `None` if no other broker is known to run there.
-    pub(crate) fn find(image: &ClusterImage, local: BrokerId) -> Option<SharedMachine> {
+impl Machine {
+    /// The machine of the broker `local`; `None` if it has registered no boot id.
+    pub(crate) fn find(image: &ClusterImage, local: BrokerId) -> Option<Machine> {
         let boot_id = image.brokers.get(&local).and_then(Broker::boot_id)?;
         let here = image.brokers.values().filter(|broker| broker.boot_id() == Some(boot_id));
         let brokers: Vec<BrokerId> = here.map(|broker| broker.id).collect();
         let are_logs_compared = image.records_unclean_elections();
-        (brokers.len() > 1).then_some(SharedMachine { local, brokers, are_logs_compared })
+        Some(Machine { local, brokers, are_logs_compared })
     }
 
     /// Whether the local replica must have the records of `acks=all` on disk before they are committed.
     pub(crate) fn needs_sync(&self, leadership: &Leadership) -> bool {
-        let Leadership { is_local, isr, adding, removing, .. } = leadership;
-        let is_here = |id: &BrokerId| self.brokers.contains(id);
-        if (*is_local || !self.are_logs_compared) && isr.iter().all(is_here) {
-            return true;
-        }
-        // The end of a reassignment deletes replicas, which may have the only copy on disk, or the only one on another machine.
+        let is_isr_here = || leadership.isr.iter().all(|id| self.brokers.contains(id));
+        ((leadership.is_local || !self.are_logs_compared) && is_isr_here()) || self.is_left_by_move(leadership)
+    }
+
+    /// Whether a reassignment may be waiting only for the local replica's disk.
+    pub(crate) fn can_end_move(&self, leadership: &Leadership) -> bool {
+        let Leadership { isr, adding, removing, .. } = leadership;
+        self.is_left_by_move(leadership)
+            && isr.contains(&self.local)
+            && adding.iter().all(|id| isr.contains(id) || removing.contains(id))
+    }
+
+    /// Whether a reassignment keeps the local replica, and no copy elsewhere. Its end deletes replicas, which may have the only copy on
+    /// disk, or the only one on another machine.
+    fn is_left_by_move(&self, leadership: &Leadership) -> bool {
+        let Leadership { isr, adding, removing, .. } = leadership;
         let stays = |id: &&BrokerId| !removing.contains(id);
-        !removing.is_empty() && stays(&&self.local) && isr.iter().chain(adding).filter(stays).all(is_here)
+        !removing.is_empty()
+            && stays(&&self.local)
+            && isr.iter().chain(adding).filter(stays).all(|id| self.brokers.contains(id))
     }
 }
 
@@ -73,9 +86,9 @@ mod tests {
             };
             image.brokers.insert(id, broker);
         }
-        let brokers = |local| SharedMachine::find(&image, BrokerId(local)).map(|machine| machine.brokers);
+        let brokers = |local| Machine::find(&image, BrokerId(local)).map(|machine| machine.brokers);
         assert_eq!([1, 2].map(brokers), [Some(ids(&[1, 2])), Some(ids(&[1, 2]))]);
-        assert_eq!([3, 4, 6].map(brokers), [None, None, None]);
+        assert_eq!([3, 4, 6].map(brokers), [Some(ids(&[3])), None, None]);
     }
 
     /// Brokers 1 to 4 share the machine, and the first member of the ISR leads.
@@ -95,10 +108,34 @@ mod tests {
             let waits = |local: &BrokerId| {
                 let leadership = Leadership::new(&registration(1, &[1, 2, 3, 4, 5], isr), *local);
                 let leadership = Leadership { adding: ids(adding), removing: ids(removing).into(), ..leadership };
-                SharedMachine { local: *local, brokers: ids(&[1, 2, 3, 4]), are_logs_compared }.needs_sync(&leadership)
+                Machine { local: *local, brokers: ids(&[1, 2, 3, 4]), are_logs_compared }.needs_sync(&leadership)
             };
             let found: Vec<_> = ids(&[1, 2, 3, 4]).into_iter().filter(waits).collect();
             assert_eq!(found, ids(waiting), "{isr:?} {adding:?} {removing:?} {are_logs_compared}");
+        }
+    }
+
+    /// Brokers 1 to 3 share the machine.
+    #[test]
+    fn a_replica_that_stays_in_sync_can_end_a_move_that_leaves_no_copy_elsewhere() {
+        for (isr, adding, removing, able) in [
+            (&[1, 2, 3][..], &[][..], &[][..], &[][..]),
+            (&[1, 2, 3], &[], &[1], &[2, 3]),
+            (&[1, 2], &[3], &[1], &[]),
+            (&[1, 3], &[3], &[1], &[3]),
+            (&[5, 2], &[2], &[5], &[2]),
+            (&[1, 2, 5], &[], &[1], &[]),
+            (&[1, 4], &[4, 5], &[4, 5], &[1]),
+        ] {
+            let can_end = |local: &BrokerId| {
+                let leadership = Leadership::new(&registration(1, &[1, 2, 3, 4, 5], isr), *local);
+                let leadership = Leadership { adding: ids(adding), removing: ids(removing).into(), ..leadership };
+                let machine = Machine { local: *local, brokers: ids(&[1, 2, 3]), are_logs_compared: true };
+                assert!(machine.needs_sync(&leadership) || !machine.can_end_move(&leadership));
+                machine.can_end_move(&leadership)
+            };
+            let found: Vec<_> = ids(&[1, 2, 3]).into_iter().filter(can_end).collect();
+            assert_eq!(found, ids(able), "{isr:?} {adding:?} {removing:?}");
         }
     }
 }

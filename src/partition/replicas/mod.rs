@@ -12,5 +12,6 @@ pub(super) mod link_faults;
 pub(super) mod machine;
 mod matching;
 pub(super) mod mirror;
+pub(super) mod moves;
 mod old_metadata;
 pub(super) mod truncation;

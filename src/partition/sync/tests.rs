@@ -3,7 +3,7 @@
 use super::*;
 use crate::config::BrokerConfig;
 use crate::record::{BatchBuilder, BatchInfo, EndMarker, TransactionEnd};
-use crate::replicas::machine::SharedMachine;
+use crate::replicas::machine::Machine;
 use crate::runtime::Clock;
 use crate::storage::{DataDirectory, LeaderBatch, Tuning};
 use crate::tests::registration;
@@ -62,7 +62,7 @@ fn a_record_waits_for_the_disk_once_the_isr_has_shrunk_to_its_leader() {
 
 /// Puts broker 2 on the machine of the local one.
 fn share_machine(partition: &Partition) {
-    let machine = SharedMachine { local: LOCAL, brokers: vec![LOCAL, BrokerId(2)], are_logs_compared: true };
+    let machine = Machine { local: LOCAL, brokers: vec![LOCAL, BrokerId(2)], are_logs_compared: true };
     partition.background.isr.machine.store(Some(Arc::new(machine)));
 }
 

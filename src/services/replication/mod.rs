@@ -18,6 +18,7 @@ mod isr;
 mod leader_offsets;
 mod leaderless;
 mod links;
+mod moves;
 mod outdated;
 mod paused_followers;
 mod repairs;
@@ -90,6 +91,7 @@ impl Replication {
             Box::pin(self.clone().follow_leaders()),
             Box::pin(self.prober.clone().watch_suspects()),
             Box::pin(self.clone().keep_in_sync()),
+            Box::pin(self.clone().end_moves()),
             Box::pin(self.clone().watch_disk()),
             Box::pin(self.clone().watch_leaders()),
             Box::pin(self.clone().watch_links()),

@@ -411,3 +411,26 @@ fn a_follower_describes_its_producers() {
             .any(|one| one.producer_id.0 == id)
     });
 }
+
+#[test]
+fn moves_of_empty_and_idle_partitions_end_on_one_machine() {
+    for sync in ["acks", "background"] {
+        let cluster = Cluster::separate();
+        let _controller = cluster.node(CONTROLLER).start();
+        let brokers = [1, 2].map(|id| cluster.node(id).on_this_machine().env("KLAMM_STORAGE_SYNC", sync).start());
+        let (name, mut client) = (new_name(), connect(&brokers[0]));
+        assert_eq!(client.call(&create_request_on(&name, &[&[1, 2]], &[]), 7).topics[0].error_code, 0);
+        let topic = Topic { id: wait_until_led(&mut client, &name).topic_id, name };
+        let mut move_to = |id: i32| {
+            let moved = vec![ReassignablePartition::default().with_replicas(Some(vec![BrokerId(id)]))];
+            let topics = vec![ReassignableTopic::default().with_name(topic.name.clone()).with_partitions(moved)];
+            let response = client.call(&AlterPartitionReassignmentsRequest::default().with_topics(topics), 0);
+            assert_eq!(response.responses[0].partitions[0].error_code, 0);
+            wait_until("the move ends", || partitions(&mut client, &topic)[0].replica_nodes == [BrokerId(id)]);
+        };
+        move_to(2);
+        write(&brokers[1], &topic, Batch::of(&["a"]));
+        move_to(1);
+        assert_eq!(read(&brokers[0], &topic), ["a"], "{sync}");
+    }
+}

@@ -102,6 +102,12 @@ impl Cluster {
         nodes.iter().for_each(|id| self.lose_unsynced_writes(*id));
     }
 
+    /// The same for the nodes of one machine, whose failure must lose no acknowledged record.
+    pub(super) async fn cut_power_without_excuse(&mut self, nodes: &[BrokerId]) {
+        self.kill(nodes).await;
+        nodes.iter().for_each(|id| self.node(*id).cut_power());
+    }
+
     fn lose_unsynced_writes(&mut self, id: BrokerId) {
         self.node(id).cut_power();
         if self.world.plan.flush == Flush::Never {

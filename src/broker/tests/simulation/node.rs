@@ -71,8 +71,13 @@ impl Node {
 
     /// The same, on the machine of all other such nodes.
     pub(super) fn on_shared_machine(world: Arc<World>, id: BrokerId) -> Node {
+        Node::on_machine(world, id, "shared")
+    }
+
+    /// The same, on the machine with this boot id.
+    pub(super) fn on_machine(world: Arc<World>, id: BrokerId, boot_id: &str) -> Node {
         let mut node = Node::new(world, id);
-        node.config.boot_id = Some("shared".into());
+        node.config.boot_id = Some(boot_id.into());
         node
     }
 

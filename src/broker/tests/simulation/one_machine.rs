@@ -31,8 +31,7 @@ pub(super) async fn run(plan: Plan, new_node: fn(Arc<World>, BrokerId) -> Node) 
             inject(&mut cluster, world.pick("event", &EVENTS)).await;
             pause(&world).await;
         }
-        cluster.kill(&NODES).await;
-        cluster.nodes.values_mut().for_each(Node::cut_power);
+        cluster.cut_power_without_excuse(&NODES).await;
     }
     cluster.recover().await;
     clients.abort();

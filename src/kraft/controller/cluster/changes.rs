@@ -139,6 +139,7 @@ impl<'a> Changes<'a> {
             },
             has_new_directory: &|id| self.has_new_directory(partition, id),
             reports_logs: &|broker| self.image.brokers.get(&broker).is_some_and(Broker::reports_logs),
+            share_machine: &|brokers| self.share_machine(brokers),
             default_directory: &|broker| {
                 let registered = self.image.brokers.get(&broker);
                 registered.map_or(directory_id::UNASSIGNED, |broker| broker.default_directory())
@@ -162,6 +163,12 @@ impl<'a> Changes<'a> {
             self.change_after(event, topic, index, &PartitionChange::default());
         }
         true
+    }
+
+    /// Whether there are brokers, and all have registered the same boot id. Those that have one report their synced replicas.
+    pub(super) fn share_machine(&self, brokers: &[BrokerId]) -> bool {
+        let mut boot_ids = brokers.iter().map(|id| self.image.brokers.get(id).and_then(Broker::boot_id));
+        boot_ids.next().flatten().is_some_and(|first| boot_ids.all(|other| other == Some(first)))
     }
 
     /// Whether a replica is available, whichever records it has.

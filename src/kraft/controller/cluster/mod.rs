@@ -36,7 +36,9 @@ use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Feature};
 use crate::runtime::logging::info;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TimestampMs};
 use crate::wire::ErrorCode;
-use crate::wire::extensions::{ACCEPTED_LOGS_TAG, BACKUP_TAG, CLOCKS_TAG, COPIES_TAG, REPLICA_LOGS_TAG, json};
+use crate::wire::extensions::{
+    ACCEPTED_LOGS_TAG, BACKUP_TAG, CLOCKS_TAG, COPIES_TAG, REPLICA_LOGS_TAG, SYNCED_REPLICAS_TAG, json,
+};
 use crate::wire::replica_logs::ReplicaLog;
 use best_replica::ReportedLogs;
 use bytes::Bytes;
@@ -263,7 +265,7 @@ impl Controller {
         }
     }
 
-    /// AlterPartition: changes the ISRs of partitions that the sender leads, or reports the logs of partitions without a leader.
+    /// AlterPartition: changes the ISRs of partitions that the sender leads, or reports the state of its replicas.
     pub async fn alter_partition(&self, request: AlterPartitionRequest) -> AlterPartitionResponse {
         if let Some(logs) = request.unknown_tagged_fields.get(&REPLICA_LOGS_TAG) {
             return match self.compare_logs(&request, logs).await {
@@ -275,6 +277,14 @@ impl Controller {
             let decided = self.answer(|image| {
                 let broker = heartbeat::check_epoch(image, BrokerId(request.broker_id.0), request.broker_epoch)?;
                 Ok(copies::decide(image, &self.cluster.settings, broker.id, &copies))
+            });
+            return AlterPartitionResponse::default()
+                .with_error_code(decided.await.map_or_else(|error| error.code.code(), |_| 0));
+        }
+        if let Some(synced) = json::decode::<Vec<_>>(&request.unknown_tagged_fields, SYNCED_REPLICAS_TAG) {
+            let decided = self.answer(|image| {
+                let broker = heartbeat::check_epoch(image, BrokerId(request.broker_id.0), request.broker_epoch)?;
+                Ok(reassignment::decide_synced(image, &self.cluster.settings, broker.id, &synced))
             });
             return AlterPartitionResponse::default()
                 .with_error_code(decided.await.map_or_else(|error| error.code.code(), |_| 0));

@@ -6,7 +6,8 @@
 //!   failure of a follower's log;
 //! * without eligible leader replicas, the last member of the ISR stays listed, so that it can lead again, unless it may have lost
 //!   records;
-//! * a reassignment does not end while that would leave the committed records with too few copies;
+//! * a reassignment does not end while that would leave the committed records with too few copies, or only in the memory of one
+//!   machine;
 //! * where brokers report their logs, no replica outside the ISR is elected here without a comparison of the logs.
 //!
 //! Source: `PartitionChangeBuilder`, `PartitionReassignmentReplicas.maybeCompleteReassignment`.
@@ -49,6 +50,8 @@ pub(super) struct PartitionChange {
     pub(super) directory: Option<(BrokerId, Uuid)>,
     /// A broker that may have lost committed records.
     pub(super) crashed: Option<BrokerId>,
+    /// A replica that has the committed records on disk, and in this partition epoch helps to commit no others.
+    pub(super) synced: Option<BrokerId>,
     pub(super) election: Election,
 }
 
@@ -61,6 +64,7 @@ pub(super) struct Conditions<'a> {
     pub(super) may_lead: &'a dyn Fn(BrokerId) -> bool,
     pub(super) has_new_directory: &'a dyn Fn(BrokerId) -> bool,
     pub(super) reports_logs: &'a dyn Fn(BrokerId) -> bool,
+    pub(super) share_machine: &'a dyn Fn(&[BrokerId]) -> bool,
     pub(super) default_directory: &'a dyn Fn(BrokerId) -> Uuid,
 }
 
@@ -94,7 +98,7 @@ impl PartitionChange {
         conditions: &Conditions<'_>,
     ) -> Option<PartitionChangeRecord> {
         let mut target = Target::new(self, partition);
-        target.complete_reassignment(partition, conditions.min_insync_replicas);
+        target.complete_reassignment(partition, conditions, self.synced);
         if conditions.has_elr {
             target.update_eligible(partition, conditions.min_insync_replicas, self.crashed);
         }
@@ -228,7 +232,12 @@ impl Target {
     }
 
     /// Removes the old replicas of a reassignment as soon as the new ones are in sync. If it reduces their number, all that stay must be.
-    fn complete_reassignment(&mut self, partition: &PartitionRegistration, min_insync_replicas: usize) {
+    fn complete_reassignment(
+        &mut self,
+        partition: &PartitionRegistration,
+        conditions: &Conditions<'_>,
+        synced: Option<BrokerId>,
+    ) {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
         }
@@ -244,7 +253,16 @@ impl Target {
         if !is_complete || replicas.is_empty() || isr.is_empty() && !self.removing.is_empty() {
             return;
         }
-        if drops_needed_copy(partition, &replicas, &isr, min_insync_replicas) {
+        if drops_needed_copy(partition, &replicas, &isr, conditions.min_insync_replicas) {
+            return;
+        }
+        // A removed replica may have the only copy that would survive a power failure of that machine.
+        let is_on_disk = synced.is_some_and(|replica| isr.contains(&replica));
+        // With too few that stay, the larger ISR would commit records, and need a removed replica until another one returns. The replica
+        // that joins has synced what it has copied for the reassignment.
+        let must_end_now =
+            self.isr.len() > partition.isr.len() && isr.len() < conditions.min_insync_replicas.min(replicas.len());
+        if !self.removing.is_empty() && !is_on_disk && !must_end_now && (conditions.share_machine)(&isr) {
             return;
         }
         (self.isr, self.replicas) = (isr, replicas);

@@ -6,6 +6,9 @@
 //! Neither a move nor its cancellation removes a replica that the partition needs for `min.insync.replicas`. A move
 //! waits until enough target replicas are in sync.
 //!
+//! If the replicas that stay in sync are on one machine, both also wait until one of them reports that it has synced its log.
+//! Meanwhile, a cancellation is a move that removes the new replicas.
+//!
 //! If no original replica is in sync, a cancellation is an unclean election, and running brokers set the removed
 //! replicas aside. The controller compares the logs of the running original replicas, if eligible leader replicas are
 //! enabled and all original replicas are on registered brokers that report their logs. Otherwise, it elects the first
@@ -22,7 +25,7 @@ use crate::controller::Decision;
 use crate::controller::topic::check_assignment;
 use crate::metadata::records::LeaderRecoveryState;
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Topic};
-use crate::types::{BrokerId, PartitionIndex, QUOTED_BYTES_MAX, shortened};
+use crate::types::{BrokerId, PartitionEpoch, PartitionIndex, QUOTED_BYTES_MAX, TopicId, shortened};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -60,6 +63,24 @@ pub(super) fn decide(
     changes.with_reply(topics)
 }
 
+/// Ends the reassignments that have waited for the disk of `broker`, which has synced its replicas in these partition epochs.
+pub(super) fn decide_synced(
+    image: &ClusterImage,
+    settings: &ClusterSettings,
+    broker: BrokerId,
+    synced: &[(TopicId, PartitionIndex, PartitionEpoch)],
+) -> Decision<()> {
+    let mut changes = Changes::new(image, settings);
+    for (id, index, epoch) in synced {
+        if let Some(topic) = image.topic_by_id(*id)
+            && changes.partition(topic, *index).is_some_and(|partition| partition.partition_epoch == *epoch)
+        {
+            changes.change(topic, *index, &PartitionChange { synced: Some(broker), ..PartitionChange::default() });
+        }
+    }
+    changes.with_reply(())
+}
+
 fn find<'a>(changes: &Changes<'a>, name: &str, index: i32) -> Result<(&'a Topic, PartitionIndex), RequestError> {
     let unknown = |text: String| RequestError::new(ErrorCode::UnknownTopicOrPartition, text);
     let topic = changes.image().topic(name);
@@ -71,7 +92,7 @@ fn find<'a>(changes: &Changes<'a>, name: &str, index: i32) -> Result<(&'a Topic,
     }
 }
 
-/// Begins a reassignment. It completes at once if nothing has to be copied.
+/// Begins a reassignment. It completes at once if nothing has to be copied or synced.
 fn reassign<'a>(
     changes: &mut Changes<'a>,
     topic: &'a Topic,
@@ -86,16 +107,21 @@ fn reassign<'a>(
         let text = format!("The replication factor is changed from {factor} to {}", target.len());
         return Err(RequestError::new(ErrorCode::InvalidReplicationFactor, text));
     }
+    let change = move_to(partition, &target);
+    changes.change(topic, index, &change);
+    Ok(())
+}
+
+fn move_to(partition: &PartitionRegistration, target: &[BrokerId]) -> PartitionChange {
     // Replicas that an earlier reassignment has added stay in the list, so that a cancellation returns to the original ones.
     let (current, added) = (&partition.replicas, &partition.placement.adding);
     let is_new = |id: &&BrokerId| !current.contains(id);
     let adding: BTreeSet<BrokerId> = target.iter().filter(is_new).chain(added).copied().collect();
     let removing: BTreeSet<BrokerId> = current.iter().filter(|id| !target.contains(id)).copied().collect();
     let (adding, removing): (Vec<_>, Vec<_>) = (adding.into_iter().collect(), removing.into_iter().collect());
-    let replicas = Some([target.as_slice(), &removing].concat());
+    let replicas = Some([target, &removing].concat());
     let (adding, removing) = (Some(adding), Some(removing));
-    changes.change(topic, index, &PartitionChange { replicas, adding, removing, ..PartitionChange::default() });
-    Ok(())
+    PartitionChange { replicas, adding, removing, ..PartitionChange::default() }
 }
 
 /// A reassignment in progress may keep earlier replicas on unregistered brokers, as its cancellation would. Kafka refuses that.
@@ -129,6 +155,7 @@ fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex
     let replicas: Vec<_> = partition.replicas.iter().filter(is_original).copied().collect();
     let mut isr: Vec<_> = partition.isr.iter().filter(is_original).copied().collect();
     let election = changes.election(topic);
+    let drops_copy = drops_needed_copy(partition, &replicas, &isr, changes.min_insync_replicas(topic, partition));
     let mut recovery = None;
     if isr.is_empty() {
         // Only new replicas are in sync. An old one would lose records.
@@ -145,9 +172,7 @@ fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex
             // The election below takes a member of the new ISR, so it would count as clean.
             recovery = Some(LeaderRecoveryState::Recovering);
         }
-    } else if has_registered_new_copy(changes.image(), partition)
-        && drops_needed_copy(partition, &replicas, &isr, changes.min_insync_replicas(topic, partition))
-    {
+    } else if drops_copy && has_registered_new_copy(changes.image(), partition) {
         let text = format!(
             "Unable to revert partition assignment for {}:{index} because its records would have fewer than min.insync.replicas \
              copies. Start the brokers of the earlier replicas, reassign it to the replicas that are in sync, or unregister the brokers \
@@ -155,6 +180,10 @@ fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex
             topic.name
         );
         return Err(RequestError::new(ErrorCode::InvalidReplicaAssignment, text));
+    } else if !drops_copy && partition.leader.is_some() && changes.share_machine(&isr) {
+        let change = move_to(partition, &replicas);
+        changes.change(topic, index, &change);
+        return Ok(());
     }
     let (isr, replicas, adding, removing) = (Some(isr), Some(replicas), Some(Vec::new()), Some(Vec::new()));
     let change = PartitionChange { isr, replicas, adding, removing, recovery, election, ..PartitionChange::default() };

@@ -88,6 +88,8 @@ extensions! {
     BACKUP_TAG = 10_013, BrokerRegistration, "ClusterAction", "0.4.0";
     /// Response to a probe of another broker: how long the disk takes, and whether the broker stays out of ISRs because of that, in JSON
     DISK_TAG = 10_014, Fetch, "ClusterAction", "0.4.0";
+    /// Request: the topic ids, partitions and partition epochs in which the sender has synced replicas that a reassignment keeps, in JSON
+    SYNCED_REPLICAS_TAG = 10_015, AlterPartition, "ClusterAction", "0.5.0";
     /// Query about mirrors (`mirror::query`)
     MIRROR_TAG = 10_030, DescribeLogDirs, "Describe; also Alter to check a source", "0.3.0";
     /// Request, for each topic: empty. A mirror extends its own topic. The field prevents mistakes, and replaces no permission

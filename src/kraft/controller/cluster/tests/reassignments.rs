@@ -237,3 +237,79 @@ fn fewer_replicas_of_the_first_partition_cost_the_others_no_eligible_replica() {
     assert_eq!(second.leader, Some(BrokerId(2)));
     assert_eq!(numbers(&second.placement.eligible), [1]);
 }
+
+/// A cluster whose brokers have these boot ids, with a partition on `replicas`.
+fn on_machines(boot_ids: &[Option<&str>], replicas: &[i32]) -> Cluster {
+    let mut cluster = Cluster::with_elr(boot_ids.len() as i32, 1);
+    for (broker, boot_id) in cluster.image.brokers.values_mut().zip(boot_ids) {
+        broker.features.extend(boot_id.map(crate::metadata::SupportedFeature::for_boot_id));
+    }
+    cluster.create("a", &[replicas]);
+    cluster
+}
+
+/// A broker reports that it has synced its replica this many partition epochs ago.
+fn report_synced(cluster: &mut Cluster, id: i32, age: i32) {
+    let epoch = crate::types::PartitionEpoch(cluster.partition("a").partition_epoch.0 - age);
+    let synced = [(cluster.image.topic("a").unwrap().id, PartitionIndex(0), epoch)];
+    let decision = reassignment::decide_synced(&cluster.image, &cluster.settings, BrokerId(id), &synced);
+    cluster.apply(decision);
+}
+
+#[test]
+fn only_a_move_that_leaves_the_isr_on_one_known_machine_waits_for_a_disk() {
+    for (target, waits) in
+        [(&[1, 2][..], true), (&[3], true), (&[1, 3], false), (&[4], false), (&[1, 4], false), (&[4, 5], false)]
+    {
+        let mut cluster = on_machines(&[Some("a"), Some("a"), Some("b"), None, None], &[1, 2, 3, 4, 5]);
+        assert_eq!(alter(&mut cluster, Some(target), true), 0);
+        assert_eq!(ongoing(&cluster, None), usize::from(waits), "{target:?}");
+    }
+    let mut cluster = on_machines(&[Some("a"); 2], &[1]);
+    alter(&mut cluster, Some(&[1, 2]), true);
+    cluster.alter_isr("a", &[1, 2]);
+    assert_eq!(ongoing(&cluster, None), 0, "no replica is removed");
+}
+
+#[test]
+fn a_move_to_one_machine_ends_with_a_current_report_of_a_replica_that_stays_in_sync() {
+    let mut cluster = on_machines(&[Some("a"), Some("b"), Some("c")], &[1, 2]);
+    cluster.fence(2);
+    alter(&mut cluster, Some(&[3, 2]), true);
+    report_synced(&mut cluster, 3, 0);
+    assert_eq!(cluster.alter_isr("a", &[1, 3]), 0);
+    for (id, age) in [(1, 0), (2, 0), (3, 1)] {
+        report_synced(&mut cluster, id, age);
+        assert_eq!(ongoing(&cluster, None), 1, "broker {id}");
+    }
+    report_synced(&mut cluster, 3, 0);
+    assert_eq!((replicas(&cluster), cluster.state("a")), ((vec![3, 2], vec![], vec![]), (3, vec![3], vec![])));
+}
+
+#[test]
+fn a_move_to_one_machine_ends_below_the_minimum_while_a_replica_that_stays_is_down() {
+    let mut cluster = on_machines(&[Some("a"); 3], &[1, 2]);
+    cluster.settings.min_insync_replicas = 2;
+    cluster.fence(2);
+    alter(&mut cluster, Some(&[3, 2]), true);
+    cluster.alter_isr("a", &[1, 3]);
+    assert_eq!(replicas(&cluster), (vec![3, 2], vec![], vec![]));
+}
+
+#[test]
+fn a_cancellation_that_leaves_the_isr_on_one_machine_waits_for_a_disk() {
+    let mut cluster = on_machines(&[Some("a"), Some("b"), Some("c")], &[1]);
+    alter(&mut cluster, Some(&[2, 3]), true);
+    assert_eq!(cluster.alter_isr("a", &[1, 2]), 0);
+    for _ in 0..2 {
+        assert_eq!(alter(&mut cluster, None, true), 0);
+        assert_eq!(replicas(&cluster), (vec![1, 2, 3], vec![2, 3], vec![2, 3]));
+    }
+    report_synced(&mut cluster, 1, 0);
+    assert_eq!((replicas(&cluster), cluster.state("a")), ((vec![1], vec![], vec![]), (1, vec![1], vec![])));
+
+    let mut cluster = on_machines(&[Some("a"); 2], &[1, 2]);
+    alter(&mut cluster, Some(&[2]), true);
+    assert_eq!(alter(&mut cluster, None, true), 0);
+    assert_eq!(replicas(&cluster), (vec![2, 1], vec![], vec![]), "no replica is removed");
+}
