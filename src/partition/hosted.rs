@@ -180,6 +180,7 @@ impl Partition {
         if self.leadership.load().is_same(&leadership) {
             return Ok(());
         }
+        let epoch_save = self.prepare_epoch(&leadership, metadata);
         {
             let mut log = self.log.lock();
             let before = self.leadership.load_full();
@@ -196,12 +197,7 @@ impl Partition {
             }
             leadership.is_behind_logs = self.is_behind_own_log(&leadership);
             if leadership.is_local && !leadership.is_behind_logs && !leadership.leads_mirror {
-                // A failover or a start elects thousands of leaders at once, one after the other.
-                if leadership.epoch == LeaderEpoch(0) {
-                    log.assign_epoch(leadership.epoch)?;
-                } else {
-                    log.assign_epoch_lazily(leadership.epoch)?;
-                }
+                epoch_save.begin(&mut log, leadership.epoch)?;
             }
             let may_have_lost_all =
                 metadata.placement.unclean_epoch.is_some() && log.positions().log_end.offset == Offset::ZERO;

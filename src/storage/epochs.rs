@@ -204,7 +204,12 @@ impl LeaderEpochs {
         }
         self.entries.drain(..holds);
         self.entries[0].start = log_start;
-        self.save()?;
+        // Elections trust the file. An epoch that it lacks has no record, and may come from old metadata after records were lost.
+        let has_earlier = self.entries.len() > 1;
+        let unsaved = self.entries.pop_if(|last| has_earlier && self.is_saved && !self.saved.contains(last));
+        let saved = self.save();
+        self.entries.extend(unsaved);
+        saved?;
         match self.path.ancestors().nth(2) {
             Some(data_directory) if !self.is_saved => epochs_mark::remove(&self.disk, data_directory),
             _ => Ok(()),
@@ -368,6 +373,16 @@ mod tests {
         epochs.truncate_from_start(Offset(20)).unwrap();
         epochs.truncate_from_end(Offset(20));
         assert_eq!((epochs.epoch_at(Offset(20)), epochs.saved_epoch_at(Offset(20))), (None, Some(LeaderEpoch(2))));
+    }
+
+    #[test]
+    fn a_deletion_saves_no_epoch_that_is_only_in_memory() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut epochs = epochs(&directory, &[(1, 0)]);
+        epochs.assign_in_memory(LeaderEpoch(4), Offset(10));
+        epochs.truncate_from_start(Offset(5)).unwrap();
+        assert_eq!(list(&epochs), [(1, 5), (4, 10)]);
+        assert_eq!(std::fs::read_to_string(directory.path().join(FILE_NAME)).unwrap(), "0\n1\n1 5\n");
     }
 
     #[test]

@@ -8,6 +8,7 @@
 //! history that does not repeat shows another such race within one millisecond.
 
 mod applications;
+mod branches;
 mod bucket;
 mod clients;
 mod cluster;
@@ -73,6 +74,11 @@ fn no_power_failure_of_a_shared_machine_loses_a_record() {
 #[test]
 fn no_power_failure_loses_a_record_just_as_a_partition_is_left_on_one_machine() {
     runner::run_all(seeds(2 * moves::CASE_COUNT), |plan| runner::violation_in(|| moves::run(plan)));
+}
+
+#[test]
+fn no_uncommitted_branch_wins_over_an_acknowledged_retry_after_a_power_failure() {
+    runner::run_all(seeds(4), |plan| runner::violation_in(|| branches::run(plan)));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Replication of a partition: the sides of the leader and of a follower, and the checks that their logs match.
 
+mod branches;
 pub(super) mod follower;
 pub(super) mod follower_fetches;
 pub(super) mod follower_state;

@@ -92,6 +92,23 @@ fn a_follower_on_the_machine_of_its_leader_syncs_its_records_when_it_is_elected(
 }
 
 #[test]
+fn only_a_leader_whose_uncommitted_records_could_lose_to_a_later_branch_syncs_at_its_election() {
+    for (epoch, high_watermark, is_unconfirmed, is_synced) in
+        [(6, 0, false, true), (5, 0, false, false), (6, 1, false, false), (6, 0, true, false)]
+    {
+        let (_root, partition) = hosted("orders", &[2, 1]);
+        let records = &BatchBuilder::new(Offset(0)).leader_epoch(LeaderEpoch(4)).append(NOW, None, None, &[]).build();
+        let fetched = FetchedRecords { records, high_watermark: Offset(high_watermark), log_start: Offset(0) };
+        partition.append_as_follower(LeaderEpoch(4), fetched, NOW).unwrap();
+        partition.background.availability.is_unconfirmed.store(is_unconfirmed, Ordering::Relaxed);
+        partition.apply_metadata(&registration(epoch, &[2, 1], &[1, 2]), LOCAL).unwrap();
+        assert_eq!(partition.log.synced() == Offset(1), is_synced);
+        partition.apply_metadata(&registration(7, &[2, 1], &[]), LOCAL).unwrap();
+        assert_eq!(partition.compared_epoch(), Some(LeaderEpoch(if is_synced { epoch } else { 4 })));
+    }
+}
+
+#[test]
 fn a_follower_syncs_only_transactions_and_their_state_before_it_fetches_again() {
     let plain = || BatchBuilder::new(Offset(0)).leader_epoch(LeaderEpoch(4));
     let transactional = plain().producer(ProducerId(7), ProducerEpoch(0), Sequence(0)).transactional();

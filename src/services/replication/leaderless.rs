@@ -119,7 +119,7 @@ fn own_logs(partitions: &PartitionManager, cursor: &mut TopicCursor, member: &Cl
         }
         cursor.keep(partition.topic_id());
         let positions = partition.positions();
-        let epoch = partition.last_record_epoch().unwrap_or(LeaderEpoch::NONE);
+        let epoch = partition.compared_epoch().unwrap_or(LeaderEpoch::NONE);
         Some(ReplicaLog {
             topic: partition.topic_id(),
             index: partition.topic_partition().partition,

@@ -484,6 +484,19 @@ impl<'a> Appender<'a> {
         Ok(())
     }
 
+    /// As [`assign_epoch`](Appender::assign_epoch), and syncs the checkpoint, unless disk space or descriptors are lacking.
+    ///
+    /// # Errors
+    /// As `assign_epoch`.
+    pub fn assign_epoch_durably(&mut self, epoch: LeaderEpoch) -> Result<(), Error> {
+        self.assign_epoch(epoch)?;
+        let synced = self.log.epochs.write().sync();
+        match synced {
+            Err(error) if error.can_repeat_sync() => Ok(()),
+            other => other.inspect_err(|error| self.log.take_offline(error)),
+        }
+    }
+
     /// As [`assign_epoch`](Appender::assign_epoch), but leaves the checkpoint to the first append, so that an election writes no file
     /// for an idle log.
     ///

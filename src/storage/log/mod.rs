@@ -388,6 +388,11 @@ impl Log {
         epochs.epoch_at(offset).or_else(|| epochs.saved_epoch_at(offset))
     }
 
+    /// The epoch that begins at `start` according to the checkpoint, which keeps one without records until the next append.
+    pub fn saved_epoch_from(&self, start: Offset) -> Option<LeaderEpoch> {
+        self.epochs.read().saved().iter().rfind(|entry| entry.start == start).map(|entry| entry.epoch)
+    }
+
     /// Begins the verification of a transaction: the answer of its coordinator is valid only together with the returned value.
     /// `None` if the producer has a transaction open in this epoch, which needs no verification.
     pub fn begin_verification(&self, producer: ProducerId, epoch: ProducerEpoch) -> Option<Verification> {

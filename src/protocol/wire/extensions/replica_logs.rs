@@ -20,7 +20,8 @@ use uuid::Uuid;
 /// The end of a log. The better of two logs is the greater: it has the higher epoch, or the same one and more records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogEnd {
-    /// The leader epoch of the last record; `NONE` if there was none, or it was deleted and its epoch is unknown.
+    /// The leader epoch of the last record, or a later one that began at this end; `NONE` if there was no record, or it was deleted and its
+    /// epoch is unknown.
     pub epoch: LeaderEpoch,
     /// The log end offset.
     pub offset: Offset,
