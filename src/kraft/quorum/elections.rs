@@ -13,22 +13,22 @@
 //! * While pings report a controller's disk as slow, the quorum waits five times as long for that controller. That
 //!   controller is running, and only waits for its syncs. An election would need syncs too.
 
-use super::engine::{Membership, Vote, vote_for};
+use super::engine::{Engine, Membership, StoredMembership, Vote, vote_for};
 use super::node::{Node, is_majority, is_voter};
 use super::peers::messages::{Request, Status};
-use crate::runtime::take_current;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use openraft::raft::VoteRequest;
+use openraft::errors::Fatal;
+use openraft::rt::WatchReceiver;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-/// Longer than the time for which openraft refuses votes after a message of the leader (`engine::settings`).
-const LEASE_END: Duration = Duration::from_millis(2);
+/// A pause in a hand-over, in which the last messages of the leader arrive. Controllers with openraft 0.9 refuse votes for 1 ms after one.
+const HAND_OVER_PAUSE: Duration = Duration::from_millis(2);
 /// How long after the reported loss of a leader the voters elect in a fixed order, and how often they ask each other.
 const SUCCESSION_TIME: Duration = Duration::from_millis(800);
 const SUCCESSION_PAUSE: Duration = Duration::from_millis(10);
@@ -38,10 +38,9 @@ const PRECEDENCE_TIME: Duration = Duration::from_millis(300);
 impl Node {
     /// Leads or follows, and changes between both. Ends with openraft.
     pub(super) async fn run_elections(&self) {
-        let mut changes = self.raft.server_metrics();
         let (mut previous, mut failed_elections) = (self.vote(), 0);
         loop {
-            let vote = take_current(&mut changes).vote;
+            let vote = self.vote();
             if std::mem::replace(&mut previous, vote) != vote {
                 failed_elections = if vote.committed { 0 } else { failed_elections + 1 };
                 *self.role.elected_at.lock() = self.has_won(vote).then(Instant::now);
@@ -51,11 +50,18 @@ impl Node {
             let members = self.members();
             tokio::select! {
                 biased;
-                changed = changes.changed() => if changed.is_err() { return },
+                is_running = self.wait_for_change(vote, &members) => if !is_running { return },
                 () = self.lead(vote, members.membership()), if self.has_won(vote) => {}
                 () = self.follow(vote, members.membership(), failed_elections), if !self.has_won(vote) => {}
             }
         }
+    }
+
+    /// Waits for another vote or other members, and returns whether openraft still runs. Its metrics also change with each message of the
+    /// leader, which must not restart the timers.
+    async fn wait_for_change(&self, vote: Vote, members: &StoredMembership) -> bool {
+        let mut metrics = self.raft.server_metrics();
+        metrics.wait_until(|metrics| metrics.vote != vote || *metrics.membership_config != *members).await.is_ok()
     }
 
     async fn lead(&self, vote: Vote, members: &Membership) {
@@ -89,7 +95,7 @@ impl Node {
         let settings = &self.peers.settings;
         if self.is_only_voter() {
             if failed_elections == 0 || vote.leader_id.voted_for != Some(self.id) {
-                let _ = self.raft.trigger().elect().await;
+                let _ = self.start_election().await;
             }
             return std::future::pending().await;
         }
@@ -106,13 +112,13 @@ impl Node {
             }
             self.publish_leader();
             if self.is_first_successor(vote, members).await {
-                let _ = self.raft.trigger().elect().await;
+                let _ = self.start_election().await;
                 sleep(settings.retry_pause()).await;
             }
             sleep(self.jitter(vote, attempt)).await;
             let has_leader = || self.follows(vote);
             if !has_leader() && self.may_lead(members) && self.wins_pre_vote(members).await && !has_leader() {
-                let _ = self.raft.trigger().elect().await;
+                let _ = self.start_election().await;
             }
             sleep(settings.retry_pause()).await;
         }
@@ -137,6 +143,11 @@ impl Node {
             sleep(SUCCESSION_PAUSE).await;
         }
         false
+    }
+
+    async fn start_election(&self) -> Result<(), Fatal<Engine>> {
+        const WITH_PRE_VOTE_OF_OPENRAFT: bool = false;
+        self.raft.trigger().elect(WITH_PRE_VOTE_OF_OPENRAFT).await
     }
 
     fn may_lead(&self, members: &Membership) -> bool {
@@ -181,13 +192,12 @@ impl Node {
         self.publish_leader();
     }
 
-    /// Ends the leadership. openraft has no call for that, so this node enters the next term without voting in it.
+    /// Ends the leadership. openraft can only pass it to a given node, so this node enters the next term without voting in it.
     async fn resign(&self, vote: Vote) {
         self.deactivate(vote);
         let beyond_the_log = super::store::batches::log_id(u64::MAX, vote.leader_id.term);
-        let request = VoteRequest::new(vote_for(vote.leader_id.term + 1, None), Some(beyond_the_log));
-        sleep(LEASE_END).await;
-        let _ = self.raft.vote(request).await;
+        sleep(HAND_OVER_PAUSE).await;
+        let _ = self.request_vote(vote_for(vote.leader_id.term + 1, None), Some(beyond_the_log)).await;
     }
 
     /// If this node leads, lets the most complete follower lead instead. Returns when that is done, or has taken too long.
@@ -207,7 +217,7 @@ impl Node {
         let caught_up = async {
             let last = || self.peers.log.state().last.map(|last| last.index);
             while successor().is_some_and(|(_, contact)| contact.matched < last()) {
-                sleep(LEASE_END).await;
+                sleep(HAND_OVER_PAUSE).await;
             }
         };
         let _ = timeout(self.peers.settings.heartbeat_interval(), caught_up).await;
@@ -226,10 +236,10 @@ impl Node {
 
     /// Starts an election at the request of the leader of this term.
     pub(super) async fn succeed(&self, term: u64) -> Result<(), String> {
-        sleep(LEASE_END).await;
+        sleep(HAND_OVER_PAUSE).await;
         if self.vote().leader_id.term != term || !self.may_lead(self.members().membership()) {
             return Err("this node cannot lead now".into());
         }
-        self.raft.trigger().elect().await.map_err(|error| error.to_string())
+        self.start_election().await.map_err(|error| error.to_string())
     }
 }

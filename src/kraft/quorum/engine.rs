@@ -3,15 +3,25 @@
 //! * An entry that cannot be applied stops the broker.
 //! * openraft stops at a failed write, so Klamm reserves disk space first. On a full disk, a single voter rejects the
 //!   change; a voter in a larger quorum waits for space.
-//! * Even when disabled, openraft's timer wakes the process, so Klamm sets its period to over a month to let an idle
-//!   broker sleep.
+//! * openraft runs no timer, and draws no random number that has an effect. An idle broker sleeps, and a simulation can be repeated.
 
-use super::engine_runtime::EngineRuntime;
+mod joint_step;
+mod leader_id;
+mod runtime;
+mod watch;
+
+pub(super) use joint_step::JointStep;
+
 use crate::metadata::Endpoint;
-use crate::types::{BrokerId, Offset};
+use crate::types::{BrokerId, Offset, OffsetAndEpoch};
 use bytes::Bytes;
-use openraft::{Config, SnapshotPolicy};
+use leader_id::LeaderId;
+use openraft::metrics::RaftServerMetrics;
+use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
+use openraft::{Config, SnapshotPolicy, StepDownPolicy};
+use runtime::EngineRuntime;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 use uuid::Uuid;
 
 openraft::declare_raft_types!(
@@ -21,28 +31,47 @@ openraft::declare_raft_types!(
         R = Verdict,
         NodeId = u64,
         Node = Voter,
-        SnapshotData = Vec<u8>,
+        LeaderId = LeaderId,
+        MembershipEdit = JointStep<Voter>,
         AsyncRuntime = EngineRuntime,
 );
 
-pub(super) type Entry = openraft::Entry<Engine>;
-pub(super) type LogId = openraft::LogId<u64>;
-pub(super) type Vote = openraft::Vote<u64>;
+pub(super) type Entry = EntryOf<Engine>;
+pub(super) type LogId = LogIdOf<Engine>;
+pub(super) type Vote = openraft::Vote<LeaderId>;
 pub(super) type Membership = openraft::Membership<u64, Voter>;
-pub(super) type StoredMembership = openraft::StoredMembership<u64, Voter>;
-pub(super) type SnapshotMeta = openraft::SnapshotMeta<u64, Voter>;
-pub(super) type Snapshot = openraft::Snapshot<Engine>;
-pub(super) type StorageError = openraft::StorageError<u64>;
-pub(super) type StorageIOError = openraft::StorageIOError<u64>;
-pub(super) type Raft = openraft::Raft<Engine>;
+pub(super) type StoredMembership = StoredMembershipOf<Engine>;
+pub(super) type SnapshotMeta = SnapshotMetaOf<Engine>;
+pub(super) type Snapshot = SnapshotOf<Engine, SnapshotFile>;
+pub(super) type ServerMetrics = watch::Receiver<RaftServerMetrics<Engine>>;
+
+/// A snapshot in Kafka's format.
+pub(super) struct SnapshotFile {
+    /// The position in the log at which it ends.
+    pub(super) end: OffsetAndEpoch,
+    pub(super) bytes: Vec<u8>,
+}
 
 /// A change of the metadata: records that take effect together or not at all.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(super) struct Proposal {
     /// The end of the log that the records were decided on. The proposal has no effect anywhere else.
     pub decided_on: Offset,
     /// The record batch for this offset. Its leader epoch is set when it is stored.
     pub batch: Bytes,
+}
+
+/// Leaves out the records: openraft logs its entries, and records can have credentials.
+impl fmt::Display for Proposal {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} bytes at offset {}", self.batch.len(), self.decided_on)
+    }
+}
+
+impl fmt::Debug for Proposal {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, out)
+    }
 }
 
 /// A member of the quorum.
@@ -148,10 +177,10 @@ pub(super) fn node_id(id: u64) -> BrokerId {
 
 /// A vote in an election that is not decided yet.
 pub(super) fn vote_for(term: u64, candidate: Option<u64>) -> Vote {
-    Vote { leader_id: openraft::LeaderId { term, voted_for: candidate }, committed: false }
+    Vote { leader_id: LeaderId { term, voted_for: candidate }, committed: false }
 }
 
-/// The settings of openraft, without its timers: `elections.rs` has them, because version 0.9 lacks pre-votes and hand-overs.
+/// The settings of openraft, without its timers and deadlines: `elections.rs` and `PeerSettings::send` have them.
 ///
 /// `Config::validate` would reject these values, which assume those timers.
 pub(super) fn settings(retention: Retention) -> Config {
@@ -161,11 +190,16 @@ pub(super) fn settings(retention: Retention) -> Config {
         enable_tick: false,
         enable_heartbeat: false,
         enable_elect: false,
-        // A disabled ticker still wakes the process at this interval.
+        enable_leader_restore: Some(false),
+        // A leader never removes itself.
+        removed_leader_step_down: StepDownPolicy::Never,
+        // Only the deadline of an append.
         heartbeat_interval: MONTH_MS,
-        election_timeout_min: 0,
-        // Only the time after a message of the leader during which a follower refuses to vote.
-        election_timeout_max: 1,
+        // The deadline of a vote request. The range has one value, so openraft's random draw has no effect.
+        election_timeout_min: MONTH_MS - 1,
+        // The lease: a leader rejects proposals this long after the last response of a majority. Until then, all nodes would refuse to
+        // vote, so `Node::request_vote` overrides it.
+        election_timeout_max: MONTH_MS,
         install_snapshot_timeout: MONTH_MS,
         // A follower syncs each entry, and must respond in time.
         max_payload_entries: 32,

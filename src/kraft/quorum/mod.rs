@@ -13,7 +13,6 @@
 
 mod elections;
 mod engine;
-mod engine_runtime;
 mod error;
 mod joining;
 mod node;
@@ -52,7 +51,8 @@ use engine::{Proposal, Retention, Verdict, node_id};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use node::Node;
-use openraft::error::{ClientWriteError, RaftError};
+use openraft::ReadPolicy;
+use openraft::errors::{ClientWriteError, RaftError};
 use parking_lot::Mutex;
 use start::{Start, Started};
 use std::path::Path;
@@ -393,7 +393,9 @@ impl Quorum {
                 Verdict::Applied(end) => Ok(end),
                 Verdict::Stale | Verdict::Internal => Err(ProposeError::Stale),
             },
-            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(ProposeError::NotLeader),
+            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_))) => {
+                Err(ProposeError::NotLeader)
+            }
             Err(error) => {
                 node.failure.report(error.to_string());
                 Err(ProposeError::Failed(error.to_string()))
@@ -408,7 +410,8 @@ impl Quorum {
     pub async fn confirm(&self, image: &ClusterImage) -> Result<(), ProposeError> {
         let node = &self.0.node;
         if !node.is_only_voter() {
-            self.with_majority(node.raft.get_read_log_id()).await?.map_err(|_| ProposeError::NotLeader)?;
+            let confirmed = self.with_majority(node.raft.get_read_log_id(ReadPolicy::ReadIndex)).await?;
+            confirmed.map_err(|_| ProposeError::NotLeader)?;
         }
         let is_current = |leader: &Leader| leader.id == node_id(node.id) && leader.epoch == image.position.epoch;
         self.leader().filter(is_current).map(drop).ok_or(ProposeError::NotLeader)

@@ -6,22 +6,27 @@
 //!   that still use it;
 //! * a follower names a leader only while it receives messages from it.
 
-use super::engine::{Ending, Membership, Raft, StoredMembership, Vote, Voter, node_id};
+use super::engine::{Ending, Engine, LogId, Membership, StoredMembership, Vote, Voter, node_id};
 use super::peers::messages::Status;
 use super::peers::network::Peers;
 use super::store::committed_log::CommittedLog;
+use super::store::state_machine::StateMachine;
 use super::supervision::Failure;
 use crate::metadata::Published;
 use crate::runtime::Watched;
 use crate::runtime::logging::info;
 use crate::storage::MetadataSnapshots;
 use crate::types::{BrokerId, LeaderEpoch, Offset};
+use openraft::errors::RaftError;
+use openraft::raft::{VoteRequest, VoteResponse};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
+
+pub(super) type Raft = openraft::Raft<Engine, StateMachine>;
 
 /// The active controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -114,6 +119,19 @@ pub(super) fn is_voter(members: &Membership, id: u64) -> bool {
 impl Node {
     pub(super) fn vote(&self) -> Vote {
         self.raft.server_metrics().peek(|metrics| metrics.vote)
+    }
+
+    /// Asks openraft for the vote of this node, for a candidate whose log ends with `last`.
+    ///
+    /// openraft refuses during the lease of a leader, unless that leader has asked for the election. Here each election counts as asked
+    /// for: the pre-vote protects a healthy leader, and no read relies on the lease.
+    pub(super) async fn request_vote(
+        &self,
+        vote: Vote,
+        last: Option<LogId>,
+    ) -> Result<VoteResponse<Engine>, RaftError<Engine>> {
+        let current = self.raft.with_raft_state(|state| *state.vote_ref()).await?;
+        self.raft.vote(VoteRequest { vote, last_log_id: last, leadership_transfer_from: Some(current) }).await
     }
 
     /// The newest members in the log, committed or not.

@@ -209,7 +209,7 @@ impl Recovery {
         nodes.entry(id).or_default().directory_id = self.config.directory_id;
         let mut changes = Vec::new();
         loop {
-            changes.push(Membership::new(vec![nodes.keys().copied().collect()], nodes.clone()));
+            changes.push(Membership::from(nodes.clone()));
             let Some(other) = nodes.keys().copied().find(|other| *other != id) else { return Ok(changes) };
             nodes.remove(&other);
         }

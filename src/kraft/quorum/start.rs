@@ -1,9 +1,9 @@
 //! Starts and stops openraft and the tasks of the quorum.
 
 use super::QuorumConfig;
-use super::engine::{self, Raft, Retention, Voter};
+use super::engine::{self, Retention, Voter};
 use super::error::Error;
-use super::node::{Node, Role};
+use super::node::{Node, Raft, Role};
 use super::peers::addresses::Addresses;
 use super::peers::messages::Sender;
 use super::peers::namesakes::Namesakes;
@@ -14,6 +14,7 @@ use super::store::json_log;
 use super::supervision::Failure;
 use crate::runtime::{Watched, timeout_at, with_awaited_syncs};
 use futures_util::future::join4;
+use openraft::rt::WatchReceiver;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -77,7 +78,7 @@ impl Start {
             () = running => {}
         }
         failure.expect_end();
-        if let Err(error) = node.raft.shutdown().await {
+        if let Err(error) = node.raft.try_shutdown().await {
             crate::runtime::logging::error!(%error, "the metadata quorum did not stop cleanly");
         }
     }

@@ -18,7 +18,7 @@ const PREDECESSOR: u64 = i32::MAX as u64;
 fn membership(voters: BTreeMap<BrokerId, Voter>) -> Membership {
     let nodes: BTreeMap<u64, Voter> =
         voters.into_iter().map(|(id, voter)| (id.0.unsigned_abs().into(), voter)).collect();
-    Membership::new(vec![nodes.keys().copied().collect()], nodes)
+    Membership::from(nodes)
 }
 
 impl Quorum {
@@ -35,9 +35,9 @@ impl Quorum {
         let (end, time) = (image.position, TimestampMs(0));
         let last = Some(log_id(0, end.epoch.0.unsigned_abs().into()));
         let last_membership = StoredMembership::new(last, membership(voters));
-        let meta = SnapshotMeta { last_log_id: last, last_membership, snapshot_id: String::new() };
+        let meta = SnapshotMeta { last_log_id: last, last_membership };
         let bytes = SnapshotWriter::write(image, end.epoch, time, &snapshot_header(&meta, time, None));
-        let snapshot = snapshot_of(format!("{}-{}", end.offset, end.epoch), bytes).expect("it has a position");
+        let snapshot = snapshot_of(end, bytes).expect("it has a position");
         // If the others have begun an election, this has no effect, and their leader sends the snapshot.
         let vote = Vote::new_committed(epoch.0.unsigned_abs().into(), PREDECESSOR);
         let installed = self.0.node.raft.install_full_snapshot(vote, snapshot).await;

@@ -2,11 +2,12 @@ mod cluster;
 mod conversion;
 mod directory;
 mod distorted;
+mod elections;
 mod identity;
 mod messages;
 mod network;
 
-use super::engine::{Engine, StorageIOError};
+use super::engine::Engine;
 use super::store::files::open_files;
 use super::store::log_store::LogStore;
 use super::store::state_machine::StateMachine;
@@ -15,8 +16,8 @@ use super::*;
 use crate::metadata::records::{ConfigRecord, RemoveTopicRecord, TopicRecord, resource_type};
 use crate::runtime::{self, DiskWatcher, take_current};
 use crate::types::{OffsetAndEpoch, TopicId, TopicName};
-use openraft::AnyError;
-use openraft::testing::{StoreBuilder, Suite};
+use openraft::StorageError;
+use openraft::testing::log::{StoreBuilder, Suite};
 use std::fs;
 use std::sync::atomic::{AtomicBool, AtomicI64};
 use std::time::Duration;
@@ -77,18 +78,17 @@ fn files(path: &Path) -> Vec<String> {
 struct Stores;
 
 impl StoreBuilder<Engine, LogStore, StateMachine, (TempDir, Failure)> for Stores {
-    async fn build(&self) -> Result<((TempDir, Failure), LogStore, StateMachine), openraft::StorageError<u64>> {
+    async fn build(&self) -> Result<((TempDir, Failure), LogStore, StateMachine), StorageError<Engine>> {
         let (directory, failure) = (tempfile::tempdir().unwrap(), Failure::new());
         let (state_machine, log, _) =
-            open_files(directory.path(), &config(), (SMALL, &PeerSettings::default()), &failure)
-                .map_err(|error| StorageIOError::read(AnyError::new(&error)))?;
+            open_files(directory.path(), &config(), (SMALL, &PeerSettings::default()), &failure).unwrap();
         Ok(((directory, failure), log, state_machine))
     }
 }
 
-#[test]
-fn the_stores_pass_the_suite_of_the_engine() {
-    Suite::test_all(Stores).unwrap();
+#[tokio::test(start_paused = true)]
+async fn the_stores_pass_the_suite_of_the_engine() {
+    Suite::test_all(Stores).await.unwrap();
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@
 //! * a leader never removes itself: its successor does;
 //! * a new leader completes a change that its predecessor has left unfinished.
 
-use super::engine::{Membership, Voter, node_id};
+use super::engine::{JointStep, Membership, Voter, node_id};
 use super::error::VoterError;
 use super::node::{Node, is_voter};
 use super::peers::messages::{Joined, Request};
@@ -14,7 +14,7 @@ use super::store::batches::void_proposal;
 use crate::runtime::logging::info;
 use crate::types::{BrokerId, TopicId};
 use openraft::ChangeMembers;
-use openraft::error::{ClientWriteError, RaftError};
+use openraft::errors::{ClientWriteError, RaftError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::MutexGuard;
@@ -138,7 +138,7 @@ impl Node {
     /// Makes the changes that nobody requests, whenever this node leads.
     pub(super) async fn maintain_members(&self) {
         loop {
-            let has_observers = || self.members().membership().learner_ids().next().is_some();
+            let has_observers = || self.members().membership().non_write_voter_ids().next().is_some();
             self.wait_until(|| self.is_active() && (has_observers() || self.due_change().is_some())).await;
             if let Ok(_changing) = self.begin_change().await
                 && let Some(change) = self.due_change()
@@ -167,7 +167,8 @@ impl Node {
             responded_at.or(*self.role.elected_at.lock()).is_some_and(|time| time.elapsed() > OBSERVER_EXPIRY)
         };
         let is_unreachable = self.peers.settings.transport.is_none();
-        let expired: BTreeSet<u64> = members.learner_ids().filter(|id| is_unreachable || is_expired(id)).collect();
+        let expired: BTreeSet<u64> =
+            members.non_write_voter_ids().filter(|id| is_unreachable || is_expired(id)).collect();
         (!expired.is_empty()).then_some(Change::RemoveNodes(expired))
     }
 
@@ -240,7 +241,13 @@ impl Node {
 
     pub(super) async fn commit(&self, change: Change) -> Result<(), VoterError> {
         const KEEPS_REMOVED_AS_OBSERVERS: bool = true;
-        match self.while_active(self.raft.change_membership(change, KEEPS_REMOVED_AS_OBSERVERS)).await {
+        let step = || self.raft.change_membership(JointStep(change.clone()), KEEPS_REMOVED_AS_OBSERVERS);
+        let steps = async {
+            let first = step().await?;
+            let is_joint = first.membership.as_ref().is_some_and(|members| members.get_joint_config().len() > 1);
+            if is_joint { step().await } else { Ok(first) }
+        };
+        match self.while_active(steps).await {
             Some(Ok(_)) => Ok(()),
             Some(Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(_)))) => Err(VoterError::Busy),
             Some(Err(_)) | None => Err(VoterError::NotLeader),

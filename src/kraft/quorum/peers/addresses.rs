@@ -6,21 +6,19 @@
 //! * addresses in the log count only if the log has the present address of this node. Otherwise this may be a copy, and they may belong to
 //!   the original. The first leader of a cluster that has moved removes them ([`Addresses::relocated`]).
 
-use crate::quorum::engine::{Membership, StoredMembership, Voter, node_id};
+use crate::quorum::engine::{Membership, ServerMetrics, StoredMembership, Voter, node_id};
 use crate::runtime::Watched;
 use crate::types::BrokerId;
-use openraft::metrics::RaftServerMetrics;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
-use tokio::sync::watch;
 
 pub(in crate::quorum) struct Addresses {
     id: u64,
     own: Voter,
     configured: BTreeMap<BrokerId, String>,
     /// Has the members in the log, once openraft runs.
-    metrics: OnceLock<watch::Receiver<RaftServerMetrics<u64, Voter>>>,
+    metrics: OnceLock<ServerMetrics>,
     /// The controllers as they have described themselves to this process.
     reported: Mutex<BTreeMap<u64, Voter>>,
     /// The address for the next message, unless it is the first candidate.
@@ -39,7 +37,7 @@ impl Addresses {
         }
     }
 
-    pub(in crate::quorum) fn follow_members(&self, metrics: watch::Receiver<RaftServerMetrics<u64, Voter>>) {
+    pub(in crate::quorum) fn follow_members(&self, metrics: ServerMetrics) {
         self.metrics.get_or_init(|| metrics);
     }
 

@@ -7,7 +7,7 @@ use crate::quorum::store::batches::{log_id, to_batch, to_entry};
 use crate::quorum::store::leaders::TermLeaders;
 use crate::record::BatchView;
 use crate::storage::LogOrigin;
-use crate::types::{BrokerId, ClusterId, Offset, TopicId};
+use crate::types::{BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TopicId};
 use bytes::{BufMut, Bytes, BytesMut};
 use openraft::EntryPayload;
 use serde::de::DeserializeOwned;
@@ -151,6 +151,16 @@ impl From<EntryPosition> for LogId {
     fn from(EntryPosition(term, index): EntryPosition) -> LogId {
         log_id(index.min(i64::MAX as u64), widen(term))
     }
+}
+
+/// The `id` of [`Request::Snapshot`], for a snapshot that ends at this position.
+pub(super) fn encode_snapshot_id(end: OffsetAndEpoch) -> String {
+    format!("{}-{}", end.offset, end.epoch)
+}
+
+pub(super) fn decode_snapshot_id(id: &str) -> Option<OffsetAndEpoch> {
+    let (offset, epoch) = id.split_once('-')?;
+    Some(OffsetAndEpoch { offset: Offset(offset.parse().ok()?), epoch: LeaderEpoch(epoch.parse().ok()?) })
 }
 
 pub(in crate::quorum) fn encode(header: &impl Serialize, body: &[u8]) -> Bytes {

@@ -2,23 +2,24 @@
 //!
 //! Invariants:
 //! * each message names the log directory of its recipient, so only that copy of the log can vote or acknowledge;
-//! * a node sends entries only while it has the vote that they are sent with.
+//! * a node sends entries only while it has the vote that they are sent with;
+//! * a follower that gets heartbeats but no entries does not count as responding, so a leader that cannot commit resigns.
 
 use super::addresses::Addresses;
 use super::consistency::{self, Contradiction};
 use super::messages::{self, Appended, Ballot, Header, Request, Sender, Voted};
 use super::namesakes::Namesakes;
-use crate::quorum::engine::{Engine, Snapshot, Vote, Voter, node_id};
+use crate::quorum::engine::{Engine, Snapshot, SnapshotFile, Vote, Voter, node_id};
 use crate::quorum::settings::{FailureKind, PeerSettings, SendFailure};
 use crate::quorum::store::leaders::TermLeaders;
 use crate::quorum::store::log_store::LogHandle;
 use crate::quorum::supervision::Failure;
 use crate::runtime::logging::{info, warn};
 use crate::types::{ClusterId, Offset, TopicId};
-use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
-use openraft::{AnyError, OptionalSend};
+use openraft::OptionalSend;
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -70,6 +71,8 @@ pub(in crate::quorum) struct Contact {
     pub(in crate::quorum) caught_up_at: Option<Instant>,
     /// The index of the last entry that it has acknowledged.
     pub(in crate::quorum) matched: Option<u64>,
+    /// The index of the last entry that could not be sent to it.
+    undelivered: Option<u64>,
     pub(in crate::quorum) log_end: Option<Offset>,
     /// Why the last request has failed.
     pub(in crate::quorum) error: Option<String>,
@@ -175,8 +178,12 @@ impl Peer {
         }
     }
 
+    fn record_undelivered(&self, vote: &Vote, index: Option<u64>) {
+        self.update_contact(vote, |contact| contact.undelivered = contact.undelivered.max(index));
+    }
+
     /// Records the result of a request, and logs each new problem once. It becomes a warning when it outlasts a restart.
-    fn record<T>(&self, vote: &Vote, result: Result<T, String>) -> Result<T, Unreachable> {
+    fn record<T>(&self, vote: &Vote, result: Result<T, String>) -> Result<T, Unreachable<Engine>> {
         let controller = node_id(self.id);
         self.update_contact(vote, |contact| {
             match (&result, contact.error.take()) {
@@ -202,14 +209,14 @@ impl Peer {
         result.map_err(unreachable)
     }
 
-    async fn append(&self, request: &AppendEntriesRequest<Engine>) -> Result<AppendEntriesResponse<u64>, String> {
+    async fn append(&self, request: &AppendEntriesRequest<Engine>) -> Result<AppendResult<Engine>, String> {
         let AppendEntriesRequest { vote, prev_log_id, entries, leader_commit } = request;
         let acknowledged = self.peers.contact(&self.voter, vote.leader_id.term).matched;
         let (previous, committed) = (prev_log_id.map(Into::into), leader_commit.map(Into::into));
         let append = Request::Append { vote: (*vote).into(), previous, committed, acknowledged };
         match self.peers.send(self.member(), append, &messages::encode_entries(entries, &self.peers.leaders)).await? {
             Appended::Success(log_end) => {
-                let last = entries.last().map(|entry| entry.log_id).or(*prev_log_id);
+                let last = request.last_log_id();
                 self.update_contact(vote, |contact| {
                     contact.matched = contact.matched.max(last.map(|last| last.index));
                     contact.log_end = Some(log_end);
@@ -217,31 +224,36 @@ impl Peer {
                         contact.caught_up_at = Some(Instant::now());
                     }
                 });
-                Ok(AppendEntriesResponse::Success)
+                Ok(Ok(last))
             }
-            // openraft cannot continue with a follower whose log has become shorter.
-            Appended::Conflict if prev_log_id.map(|previous| previous.index) <= acknowledged => Err(
-                "it has lost metadata that it had acknowledged: remove __cluster_metadata-0 from its data directory"
-                    .into(),
-            ),
-            Appended::Conflict => Ok(AppendEntriesResponse::Conflict),
+            Appended::Conflict => match prev_log_id.filter(|previous| Some(previous.index) > acknowledged) {
+                Some(log_id) => Ok(Err(AppendError::Conflict { log_id, hint: None })),
+                // openraft cannot continue with a follower whose log has become shorter.
+                None => Err("it has lost metadata that it had acknowledged: remove __cluster_metadata-0 from its data directory".into()),
+            },
             Appended::HigherVote(higher) => {
                 let higher = self.check_response(*vote, higher)?;
                 let is_higher = higher > *vote;
                 is_higher
-                    .then_some(AppendEntriesResponse::HigherVote(higher))
+                    .then_some(Err(AppendError::HigherVote(higher)))
                     .ok_or_else(|| Contradiction::Vote.to_string())
             }
         }
     }
 
-    async fn send_snapshot(&self, vote: Vote, snapshot: &Snapshot) -> Result<SnapshotResponse<u64>, Unreachable> {
-        let size = snapshot.snapshot.len();
+    async fn send_snapshot(
+        &self,
+        vote: Vote,
+        snapshot: &Snapshot,
+    ) -> Result<SnapshotResponse<Engine>, Unreachable<Engine>> {
+        let SnapshotFile { end, bytes } = &snapshot.snapshot;
+        let last = snapshot.meta.last_log_id.map(|last| last.index);
         let part_bytes = snapshot_part_bytes();
-        for (number, part) in snapshot.snapshot.chunks(part_bytes).enumerate() {
-            let (id, position) = (snapshot.meta.snapshot_id.clone(), number * part_bytes);
-            let request = Request::Snapshot { vote: vote.into(), id, position, size };
+        for (number, part) in bytes.chunks(part_bytes).enumerate() {
+            let (id, position) = (messages::encode_snapshot_id(*end), number * part_bytes);
+            let request = Request::Snapshot { vote: vote.into(), id, position, size: bytes.len() };
             let received = self.peers.send(self.member(), request, part).await;
+            let received = received.inspect_err(|_| self.record_undelivered(&vote, last));
             let received = self.record(&vote, received.and_then(|received| self.check_response(vote, received)))?;
             if received > vote {
                 return Ok(SnapshotResponse { vote: received });
@@ -249,14 +261,13 @@ impl Peer {
                 return Err(unreachable(Contradiction::Vote));
             }
         }
-        let last = snapshot.meta.last_log_id.map(|last| last.index);
         self.update_contact(&vote, |contact| contact.matched = contact.matched.max(last));
         Ok(SnapshotResponse { vote })
     }
 }
 
-fn unreachable(reason: impl ToString) -> Unreachable {
-    Unreachable::new(&AnyError::error(reason))
+fn unreachable(reason: impl ToString) -> Unreachable<Engine> {
+    Unreachable::from_string(reason)
 }
 
 impl RaftNetworkFactory<Engine> for Arc<Peers> {
@@ -267,19 +278,27 @@ impl RaftNetworkFactory<Engine> for Arc<Peers> {
     }
 }
 
-impl RaftNetwork<Engine> for Peer {
+impl RaftNetworkV2<Engine> for Peer {
+    type SnapshotData = SnapshotFile;
+
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Engine>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, RPCError<u64, Voter, RaftError<u64>>> {
+    ) -> Result<AppendResult<Engine>, RPCError<Engine>> {
         // The tasks of a former leader continue, and may have read entries of its successor.
         if self.peers.log.state().vote != request.vote {
             return Err(unreachable("this node no longer leads").into());
         }
         let appended = self.append(&request).await;
-        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
-        let is_caught_up = last >= request.leader_commit && matches!(appended, Ok(AppendEntriesResponse::Success));
+        let contact = self.peers.contact(&self.voter, request.vote.leader_id.term);
+        match (&appended, request.entries.last()) {
+            (Err(_), Some(last)) => self.record_undelivered(&request.vote, Some(last.log_id.index)),
+            // openraft sends heartbeats beside the entries, and repeats those until they arrive.
+            (Ok(_), None) if contact.undelivered > contact.matched => return Ok(appended.map_err(unreachable)?),
+            _ => {}
+        }
+        let is_caught_up = request.last_log_id() >= request.leader_commit && matches!(appended, Ok(Ok(_)));
         if appended.is_ok() && !is_caught_up {
             // The follower does not follow yet, so its last error may come again.
             self.update_contact(&request.vote, |contact| contact.responded_at = Some(Instant::now()));
@@ -290,9 +309,9 @@ impl RaftNetwork<Engine> for Peer {
 
     async fn vote(
         &mut self,
-        request: VoteRequest<u64>,
+        request: VoteRequest<Engine>,
         _: RPCOption,
-    ) -> Result<VoteResponse<u64>, RPCError<u64, Voter, RaftError<u64>>> {
+    ) -> Result<VoteResponse<Engine>, RPCError<Engine>> {
         let sent = request.vote;
         let request = Request::Vote { vote: sent.into(), last: request.last_log_id.map(Into::into) };
         let Voted { vote, is_granted, last } =
@@ -307,7 +326,7 @@ impl RaftNetwork<Engine> for Peer {
         snapshot: Snapshot,
         cancelled: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
-    ) -> Result<SnapshotResponse<u64>, StreamingError<Engine, Fatal<u64>>> {
+    ) -> Result<SnapshotResponse<Engine>, StreamingError<Engine>> {
         tokio::select! {
             biased;
             closed = cancelled => Err(closed.into()),
@@ -315,7 +334,7 @@ impl RaftNetwork<Engine> for Peer {
         }
     }
 
-    fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(self.peers.settings.retry_pause()))
+    fn backoff(&self) -> Option<Backoff> {
+        Some(Backoff::new(std::iter::repeat(self.peers.settings.retry_pause())))
     }
 }

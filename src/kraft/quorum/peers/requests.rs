@@ -7,15 +7,15 @@
 use super::consistency::{Contradiction, check_entries, check_members, check_one_leader, check_vote};
 use super::identity::Rejection;
 use super::messages::{self, Appended, Ballot, Header, Request, Voted};
-use crate::quorum::engine::{LogId, Vote};
+use crate::quorum::engine::{Engine, LogId, Vote};
 use crate::quorum::error::VoterError;
 use crate::quorum::node::Node;
 use crate::quorum::settings::{DISMISSED, OTHER_FOUNDING};
-use crate::quorum::store::state_machine::{parse_id, snapshot_of};
+use crate::quorum::store::state_machine::snapshot_of;
 use crate::runtime::logging::error;
 use bytes::Bytes;
-use openraft::entry::RaftPayload;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
+use openraft::entry::RaftEntry;
+use openraft::raft::{AppendEntriesRequest, AppendError};
 use serde::Serialize;
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
@@ -78,7 +78,7 @@ impl Node {
             return Err(Contradiction::Vote.to_string());
         }
         check_vote(self.id, vote).and_then(|()| check_entries(vote, last)).map_err(|error| error.to_string())?;
-        let voted = self.raft.vote(VoteRequest::new(vote, last)).await.map_err(|error| error.to_string())?;
+        let voted = self.request_vote(vote, last).await.map_err(|error| error.to_string())?;
         Ok(Voted { vote: voted.vote.into(), is_granted: voted.vote_granted, last: voted.last_log_id.map(Into::into) })
     }
 
@@ -89,7 +89,7 @@ impl Node {
             return Err("the sender is not the leader".into());
         }
         check_vote(self.id, vote).map_err(|error| error.to_string())?;
-        let state = self.raft.with_raft_state(|state| (*state.vote_ref(), state.committed)).await;
+        let state = self.raft.with_raft_state(|state| (*state.vote_ref(), state.local_committed().copied())).await;
         let (own_vote, committed) = state.map_err(|error| error.to_string())?;
         if vote.leader_id.term < own_vote.leader_id.term {
             // openraft responds with the higher vote.
@@ -120,23 +120,37 @@ impl Node {
     ) -> Result<Appended, String> {
         let entries = messages::decode_entries(body, prev_log_id)?;
         for members in entries.iter().filter_map(|entry| entry.get_membership()) {
-            check_members(members).map_err(|error| error.to_string())?;
+            check_members(&members).map_err(|error| error.to_string())?;
         }
         let positions = entries.iter().map(|entry| entry.log_id).chain(prev_log_id).chain(leader_commit).collect();
         let _appending = self.role.appending.lock().await;
         self.check_leader(vote, positions, acknowledged).await?;
         messages::insert_leaders(body, &self.peers.leaders);
-        let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
+        let mut request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
+        request.leader_commit = self.verified_commit(&request).await?;
         let appended = match self.raft.append_entries(request).await.map_err(|error| error.to_string())? {
-            AppendEntriesResponse::HigherVote(higher) => return Ok(Appended::HigherVote(higher.into())),
-            AppendEntriesResponse::Success => Appended::Success(self.peers.log.state().end),
-            AppendEntriesResponse::Conflict => Appended::Conflict,
-            AppendEntriesResponse::PartialSuccess(_) => unreachable!("openraft appends all entries or none"),
+            Ok(_) => Appended::Success(self.peers.log.state().end),
+            Err(AppendError::Conflict { .. }) => Appended::Conflict,
+            Err(AppendError::HigherVote(higher)) => return Ok(Appended::HigherVote(higher.into())),
         };
         *self.role.followed.lock() = Some((vote, Instant::now()));
         self.publish_leader();
         self.limit_log().await;
         Ok(appended)
+    }
+
+    /// The last committed entry that this log shares with the sender after the request; `None` if openraft will refuse the request.
+    ///
+    /// openraft keeps the position of any request, even of a refused one, and later commits the entries of other requests up to it.
+    /// Nothing would have checked those against it.
+    async fn verified_commit(&self, request: &AppendEntriesRequest<Engine>) -> Result<Option<LogId>, String> {
+        let (vote, previous) = (request.vote, request.prev_log_id);
+        let is_accepted = self.raft.with_raft_state(move |state| {
+            let is_stored = previous.is_some_and(|previous| state.log_ids.get(previous.index) == Some(previous));
+            vote >= *state.vote_ref() && (is_stored || previous.as_ref() <= state.local_committed())
+        });
+        let is_accepted = is_accepted.await.map_err(|error| error.to_string())?;
+        Ok(request.leader_commit.min(request.last_log_id()).filter(|_| is_accepted))
     }
 
     async fn receive_snapshot(
@@ -146,7 +160,7 @@ impl Node {
         (position, size): (usize, usize),
         part: &[u8],
     ) -> Result<Ballot, String> {
-        // Each part counts as a heartbeat, because the leader sends no other messages meanwhile.
+        // Each part counts as a heartbeat, because a leader may send no other messages meanwhile.
         if let Appended::HigherVote(higher) = self.append(vote, (None, None), None, &[]).await? {
             return Ok(higher);
         }
@@ -163,8 +177,8 @@ impl Node {
             }
             std::mem::take(&mut *received)
         };
-        let end = parse_id(&id).map(|end| end.offset);
-        let snapshot = snapshot_of(id, whole).ok_or("the metadata snapshot is damaged")?;
+        let snapshot = messages::decode_snapshot_id(&id).and_then(|end| snapshot_of(end, whole));
+        let snapshot = snapshot.ok_or("the metadata snapshot is damaged")?;
         let members = &snapshot.meta.last_membership;
         check_members(members.membership()).map_err(|error| error.to_string())?;
         if members.log_id().map(|id| id.index) > snapshot.meta.last_log_id.map(|id| id.index) {
@@ -173,8 +187,12 @@ impl Node {
         let _appending = self.role.appending.lock().await;
         self.check_leader(vote, snapshot.meta.last_log_id.into_iter().chain(*members.log_id()).collect(), None).await?;
         // Later entries have later offsets. Otherwise the stored snapshot would stay, and pass for this one.
-        let is_behind = end <= self.peers.log.snapshot_end();
-        let committed = self.raft.with_raft_state(|state| state.committed).await.map_err(|error| error.to_string())?;
+        let is_behind = Some(snapshot.snapshot.end.offset) <= self.peers.log.snapshot_end();
+        let committed = self
+            .raft
+            .with_raft_state(|state| state.local_committed().copied())
+            .await
+            .map_err(|error| error.to_string())?;
         if is_behind && snapshot.meta.last_log_id > committed {
             return Err(Contradiction::Log.to_string());
         }

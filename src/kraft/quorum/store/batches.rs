@@ -23,7 +23,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::voters_record::{self, KRaftVersionFeature};
 use kafka_protocol::messages::{self, KRaftVersionRecord, LeaderChangeMessage, SnapshotHeaderRecord, VotersRecord};
 use kafka_protocol::protocol::StrBytes;
-use openraft::{CommittedLeaderId, EntryPayload};
+use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -143,7 +143,7 @@ pub(super) fn leader_in(batch: &BatchView<'_>) -> Option<BrokerId> {
 
 /// The id of an entry.
 pub(in crate::quorum) fn log_id(index: u64, term: u64) -> LogId {
-    LogId::new(CommittedLeaderId::new(term, 0), index)
+    LogId::new_term_index(term, index)
 }
 
 /// The list of voters among the control records of a batch, if there is one. The outer `None` stands for a damaged batch.
@@ -210,11 +210,11 @@ fn to_membership(record: &VotersRecord) -> Option<Membership> {
             for (id, observer) in observers {
                 nodes.insert(u64::try_from(id.0).ok()?, observer);
             }
-            sets.iter().flatten().all(|id| nodes.contains_key(id)).then_some(sets)?
+            sets
         }
         None => vec![nodes.keys().copied().collect()],
     };
-    Some(Membership::new(sets, nodes))
+    Membership::new(sets, nodes).ok()
 }
 
 /// The control records with which a snapshot begins.

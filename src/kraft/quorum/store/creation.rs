@@ -20,13 +20,9 @@ pub(in crate::quorum) fn create(
     epoch: LeaderEpoch,
 ) -> Result<(), Error> {
     let (id, voter) = (config.voter_id()?, Voter { directory_id: config.directory_id, endpoints: Vec::new() });
-    let membership = Membership::new(vec![[id].into()], BTreeMap::from([(id, voter)]));
+    let membership = Membership::from(BTreeMap::from([(id, voter)]));
     let last = log_id(index, u64::try_from(image.position.epoch.0).unwrap_or(0));
-    let meta = SnapshotMeta {
-        last_log_id: Some(last),
-        last_membership: StoredMembership::new(Some(last), membership),
-        snapshot_id: String::new(),
-    };
+    let meta = SnapshotMeta { last_log_id: Some(last), last_membership: StoredMembership::new(Some(last), membership) };
     let time = TimestampMs(0);
     let snapshot = SnapshotWriter::write(image, image.position.epoch, time, &snapshot_header(&meta, time, None));
     let mut state = QuorumStateFile::new(MetadataOwner::new(config.cluster_id.clone(), config.node_id, true));

@@ -12,7 +12,7 @@ use crate::quorum::settings::PeerSettings;
 use crate::quorum::supervision::Failure;
 use crate::storage::{self, MetadataOwner, QuorumStateFile, StoredMetadata};
 use crate::types::BrokerId;
-use openraft::entry::RaftPayload;
+use openraft::entry::RaftEntry;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::AtomicU64;
@@ -71,7 +71,8 @@ pub(in crate::quorum) fn read_files_unchecked(path: &Path, config: &QuorumConfig
     let entries = read_entries(&stored.batches, snapshot.applied, &leaders)?;
     let last = entries.last_key_value().map(|(_, stored)| stored.entry.log_id).or(snapshot.applied);
     let members = entries.values().rev().find_map(|stored| stored.entry.get_membership());
-    let voters: Vec<_> = members.unwrap_or(snapshot.membership.membership()).voter_ids().map(node_id).collect();
+    let voters: Vec<_> =
+        members.as_ref().unwrap_or(snapshot.membership.membership()).voter_ids().map(node_id).collect();
     let is_state_lost = state.is_none();
     let vote = vote(state.as_ref(), last);
     let owner = MetadataOwner::new(config.cluster_id.clone(), config.node_id, true);

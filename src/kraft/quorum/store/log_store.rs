@@ -11,7 +11,7 @@
 
 use super::batches::{epoch_of, is_decision, to_batch, to_entry};
 use super::leaders::TermLeaders;
-use crate::quorum::engine::{Engine, Entry, LogId, StorageError, StorageIOError, Vote, node_id};
+use crate::quorum::engine::{Engine, Entry, LogId, Vote, node_id, vote_for};
 use crate::quorum::error::Error;
 use crate::quorum::supervision::{Failure, Lifeline};
 use crate::record::BatchView;
@@ -19,8 +19,8 @@ use crate::runtime::is_disk_full;
 use crate::runtime::logging::warn;
 use crate::storage::{self, LogOrigin, MetadataLog, MetadataSnapshots, QuorumStateFile};
 use crate::types::{Offset, OffsetAndEpoch};
-use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
-use openraft::{AnyError, EntryPayload, OptionalSend, RaftLogReader};
+use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
+use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -131,7 +131,7 @@ impl LogHandle {
     pub(in crate::quorum) fn state(&self) -> DurableState {
         let Some(log) = self.log.upgrade() else {
             return DurableState {
-                vote: Vote::default(),
+                vote: vote_for(0, None),
                 last: None,
                 end: Offset::ZERO,
                 is_full: false,
@@ -139,7 +139,7 @@ impl LogHandle {
             };
         };
         let log = log.lock();
-        let (vote, last) = (log.vote.unwrap_or_default(), log.log_state().last_log_id);
+        let (vote, last) = (log.vote.unwrap_or(vote_for(0, None)), log.log_state().last_log_id);
         let recovered_at = log.state.klamm.as_ref().map_or(0, |owner| owner.recovered_at);
         DurableState { vote, last, end: log.stored.end().offset, is_full: log.is_full, recovered_at }
     }
@@ -318,11 +318,15 @@ impl RaftLogReader<Engine> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<Entry>, StorageError> {
+    ) -> io::Result<Vec<Entry>> {
         Ok(self.log.lock().entries.range(range).map(|(_, stored)| stored.entry.clone()).collect())
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(self.log.lock().vote)
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let (log, mut bytes) = (self.log.lock(), 0);
         let entries = log.entries.range(start..end).map(|(_, stored)| &stored.entry).take_while(|entry| {
             let has_room = bytes < MESSAGE_BYTES;
@@ -338,7 +342,7 @@ impl RaftLogReader<Engine> for LogStore {
 impl RaftLogStorage<Engine> for LogStore {
     type LogReader = LogStore;
 
-    async fn get_log_state(&mut self) -> Result<LogState<Engine>, StorageError> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<Engine>> {
         Ok(self.log.lock().log_state())
     }
 
@@ -346,46 +350,36 @@ impl RaftLogStorage<Engine> for LogStore {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
-        let saved = self.handle().write(|log| log.save_vote(*vote)).await;
-        saved.map_err(|error| StorageIOError::write_vote(AnyError::new(&error)).into())
-    }
-
-    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        Ok(self.log.lock().vote)
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        self.handle().write(|log| log.save_vote(*vote)).await
     }
 
     /// Lets a start apply ACLs and users before there is a leader.
-    async fn read_committed(&mut self) -> Result<Option<LogId>, StorageError> {
+    async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
         let log = self.log.lock();
         let mut from_last_decision = log.entries.values().rev().skip_while(|stored| !is_decision(&stored.entry));
         Ok(from_last_decision.nth(1).map(|stored| stored.entry.log_id))
     }
 
     /// Writes and syncs in place: the thread is the quorum's own, and a hand-off would cost more than it hides.
-    async fn append<I>(&mut self, entries: I, flushed: LogFlushed<Engine>) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, flushed: IOFlushed<Engine>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let mut appended = Ok(());
         for entry in entries {
-            appended = self.handle().write(|log| log.append(&entry)).await;
-            if appended.is_err() {
-                break;
-            }
+            self.handle().write(|log| log.append(&entry)).await?;
         }
-        let outcome = appended.as_ref().map(|_| ()).map_err(|e| StorageIOError::write_logs(AnyError::new(e)).into());
-        flushed.log_io_completed(appended);
-        outcome
+        flushed.io_completed(Ok(()));
+        Ok(())
     }
 
-    async fn truncate(&mut self, since: LogId) -> Result<(), StorageError> {
-        let truncated = self.handle().write(|log| log.truncate(since.index)).await;
-        truncated.map_err(|e| StorageIOError::write_logs(AnyError::new(&e)).into())
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        let since = last.map_or(0, |last| last.index + 1);
+        self.handle().write(|log| log.truncate(since)).await
     }
 
-    async fn purge(&mut self, upto: LogId) -> Result<(), StorageError> {
-        self.log.lock().purge(upto).map_err(|e| StorageIOError::write_logs(AnyError::new(&e)).into())
+    async fn purge(&mut self, upto: LogId) -> io::Result<()> {
+        self.log.lock().purge(upto)
     }
 }

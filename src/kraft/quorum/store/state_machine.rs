@@ -12,17 +12,17 @@ use super::leaders::TermLeaders;
 use super::log_store::LogHandle;
 use crate::metadata::{Published, Replay, SnapshotWriter};
 use crate::quorum::engine::{Ending, Proposal, Verdict};
-use crate::quorum::engine::{
-    Engine, Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIOError, StoredMembership,
-};
+use crate::quorum::engine::{Engine, Entry, LogId, Snapshot, SnapshotFile, SnapshotMeta, StoredMembership};
 use crate::quorum::error::Error;
 use crate::quorum::supervision::{Failure, Lifeline};
 use crate::runtime::logging::warn;
 use crate::storage::{self, MetadataSnapshots};
 use crate::types::{BrokerId, OffsetAndEpoch};
 use bytes::Bytes;
-use openraft::storage::RaftStateMachine;
-use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use futures_util::{Stream, TryStreamExt};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -89,16 +89,12 @@ impl State {
     }
 
     /// Writes a snapshot in Kafka's format.
-    fn to_snapshot(&self) -> (SnapshotMeta, Vec<u8>) {
+    fn to_snapshot(&self) -> Snapshot {
         let (image, time) = (self.replay.image(), self.replay.last_time());
-        let meta = SnapshotMeta {
-            last_log_id: self.applied,
-            last_membership: self.membership.clone(),
-            snapshot_id: format!("{}-{}", image.position.offset, image.position.epoch),
-        };
+        let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
         let epoch = self.applied.map_or(image.position.epoch, |applied| epoch_of(&applied));
-        let snapshot = SnapshotWriter::write(image, epoch, time, &snapshot_header(&meta, time, self.ending));
-        (meta, snapshot)
+        let bytes = SnapshotWriter::write(image, epoch, time, &snapshot_header(&meta, time, self.ending));
+        Snapshot { meta, snapshot: SnapshotFile { end: image.position, bytes } }
     }
 }
 
@@ -113,24 +109,23 @@ impl StateMachine {
 }
 
 impl RaftStateMachine<Engine> for StateMachine {
+    type SnapshotData = SnapshotFile;
     type SnapshotBuilder = SnapshotBuilder;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         Ok((self.state.applied, self.state.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Verdict>, StorageError>
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<Engine>>> + Unpin + OptionalSend,
     {
         let mut verdicts = Vec::new();
-        for entry in entries {
+        while let Some((entry, responder)) = entries.try_next().await? {
             let has_ended = self.state.ending.is_some();
             let applied = self.state.apply(&entry, self.leaders.appender(&entry.log_id));
-            let (verdict, batch) =
-                applied.map_err(|error| StorageIOError::apply(entry.log_id, AnyError::new(&error)))?;
-            verdicts.push(verdict);
+            let (verdict, batch) = applied.map_err(io::Error::other)?;
+            verdicts.push((verdict, responder));
             if let Some(committed) = self.committed.as_ref().filter(|_| !has_ended) {
                 committed.append(batch);
             }
@@ -138,7 +133,12 @@ impl RaftStateMachine<Engine> for StateMachine {
         if !verdicts.is_empty() {
             self.publish();
         }
-        Ok(verdicts)
+        for (verdict, responder) in verdicts {
+            if let Some(responder) = responder {
+                responder.send(verdict);
+            }
+        }
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
@@ -153,21 +153,12 @@ impl RaftStateMachine<Engine> for StateMachine {
         }
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Vec<u8>>, StorageError> {
-        Ok(Box::default())
-    }
-
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Box<Vec<u8>>) -> Result<(), StorageError> {
-        let end = parse_id(&meta.snapshot_id).ok_or_else(|| {
-            let error = AnyError::error("the id of the snapshot is not a position in the log");
-            StorageIOError::read_snapshot(Some(meta.signature()), error)
-        })?;
+    async fn install_snapshot(&mut self, _: &SnapshotMeta, snapshot: SnapshotFile) -> io::Result<()> {
+        let SnapshotFile { end, bytes } = snapshot;
         let new = Replay::new(self.state.replay.image().cluster_id.clone());
-        let state = State::restore(new, end, &snapshot)
-            .map_err(|error| StorageIOError::read_snapshot(Some(meta.signature()), AnyError::new(&error)))?;
+        let state = State::restore(new, end, &bytes).map_err(io::Error::other)?;
         let last = state.applied.expect("a restored state has an entry");
-        let installed = self.log.install(&snapshot, (last, end), self.state.replay.image().position).await;
-        installed.map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), AnyError::new(&error)))?;
+        self.log.install(&bytes, (last, end), self.state.replay.image().position).await?;
         self.state = state;
         if let Some(committed) = &self.committed {
             committed.restart(end);
@@ -176,28 +167,17 @@ impl RaftStateMachine<Engine> for StateMachine {
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
-        let newest = self.snapshots.newest();
-        let newest = newest.map_err(|error| StorageIOError::read_snapshot(None, AnyError::new(&error)))?;
-        Ok(newest.and_then(|(end, snapshot)| snapshot_of(format!("{}-{}", end.offset, end.epoch), snapshot)))
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+        let newest = self.snapshots.newest().map_err(io::Error::other)?;
+        Ok(newest.and_then(|(end, bytes)| snapshot_of(end, bytes)))
     }
 }
 
-/// A snapshot with its id. `None` if it has no position of openraft, or the id is no position in the log.
-pub(in crate::quorum) fn snapshot_of(snapshot_id: String, snapshot: Vec<u8>) -> Option<Snapshot> {
-    parse_id(&snapshot_id)?;
-    let (last_log_id, last_membership, _) = snapshot_position(&snapshot)?;
-    let meta = SnapshotMeta { last_log_id: Some(last_log_id), last_membership, snapshot_id };
-    Some(Snapshot { meta, snapshot: Box::new(snapshot) })
-}
-
-/// The position at which a snapshot with this id ends.
-pub(in crate::quorum) fn parse_id(id: &str) -> Option<OffsetAndEpoch> {
-    let (offset, epoch) = id.split_once('-')?;
-    Some(OffsetAndEpoch {
-        offset: crate::types::Offset(offset.parse().ok()?),
-        epoch: crate::types::LeaderEpoch(epoch.parse().ok()?),
-    })
+/// The snapshot that ends at this position. `None` if it has no position of openraft.
+pub(in crate::quorum) fn snapshot_of(end: OffsetAndEpoch, bytes: Vec<u8>) -> Option<Snapshot> {
+    let (last_log_id, last_membership, _) = snapshot_position(&bytes)?;
+    let meta = SnapshotMeta { last_log_id: Some(last_log_id), last_membership };
+    Some(Snapshot { meta, snapshot: SnapshotFile { end, bytes } })
 }
 
 /// Writes a snapshot of one moment while the state machine continues.
@@ -221,14 +201,16 @@ impl Drop for BuildLifeline {
 }
 
 impl RaftSnapshotBuilder<Engine> for SnapshotBuilder {
-    async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
+    type SnapshotData = SnapshotFile;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let previous = self.snapshots.end();
         loop {
             let (state, snapshots) = (self.state.clone(), self.snapshots.clone());
             let build = move || -> Result<Snapshot, storage::Error> {
-                let (meta, snapshot) = state.to_snapshot();
-                snapshots.save(state.replay.image().position, &snapshot)?;
-                Ok(Snapshot { meta, snapshot: Box::new(snapshot) })
+                let built = state.to_snapshot();
+                snapshots.save(built.snapshot.end, &built.snapshot.bytes)?;
+                Ok(built)
             };
             let built = if self.is_in_background {
                 tokio::task::spawn_blocking(build).await.expect("the build neither panicked nor was cancelled")
@@ -243,7 +225,7 @@ impl RaftSnapshotBuilder<Engine> for SnapshotBuilder {
                     return Ok(snapshot);
                 }
                 Err(error) if error.is_disk_full() => warn!(%error, "disk full; could not write a metadata snapshot"),
-                Err(error) => return Err(StorageIOError::write_snapshot(None, AnyError::new(&error)).into()),
+                Err(error) => return Err(io::Error::other(error)),
             }
             tokio::time::sleep(DISK_FULL_PAUSE).await;
         }

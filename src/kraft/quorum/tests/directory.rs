@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::runtime::Watched;
+use openraft::rt::WatchReceiver;
 
 #[tokio::test]
 async fn snapshots_limit_the_log_and_a_restart_begins_with_the_newest_one() {
@@ -45,7 +46,7 @@ async fn a_few_large_entries_trigger_a_snapshot_too() {
         propose(&quorum, large(round)).await.unwrap();
         let purged = metrics.peek(|metrics| metrics.purged);
         propose(&quorum, large(round)).await.unwrap();
-        let shortened = metrics.wait_for(|metrics| metrics.purged > purged);
+        let shortened = metrics.wait_until(|metrics| metrics.purged > purged);
         tokio::time::timeout(Duration::from_secs(10), shortened).await.unwrap().unwrap();
     }
     let before = quorum.image();

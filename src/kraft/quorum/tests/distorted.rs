@@ -25,7 +25,7 @@ const REQUESTS_PER_ROUND: u128 = 25;
 const TOO_STRICT: [&str; 3] = [
     // A false leader has changed the voters twice without a commit. A follower cannot refuse that: a real leader that was just elected
     // sends the same, because it does not know yet what is committed.
-    "committed membership can not conflict with the leader",
+    "committed membership cannot conflict with the leader",
     // The log ends with uncommitted entries of a later term than a snapshot that reaches beyond them. The snapshot replaces them.
     "Some(upto) > self.last()",
     // A false snapshot names other voters for an entry that is committed here. The follower keeps its own.
@@ -92,7 +92,7 @@ impl Random {
         let sets = self.pick(&[1, 1, 2, 3]);
         let set = |_| nodes.keys().copied().filter(|_| !self.one_in(3)).collect::<BTreeSet<u64>>();
         let sets = (0..sets).map(set).collect();
-        Membership::new(sets, nodes)
+        Membership::new(sets, nodes).unwrap()
     }
 
     /// A position near the end of a log.
@@ -132,7 +132,7 @@ impl Random {
         let (last, image, time) = (self.position(last, vote), node.published.image(), TimestampMs(0));
         let of_members = self.pick(&[None, Some(last), *node.members().log_id()]);
         let last_membership = StoredMembership::new(of_members, self.members(node));
-        let meta = SnapshotMeta { last_log_id: Some(last), last_membership, snapshot_id: String::new() };
+        let meta = SnapshotMeta { last_log_id: Some(last), last_membership };
         let body = SnapshotWriter::write(&image, epoch_of(&last), time, &snapshot_header(&meta, time, None));
         let end = image.position.offset.0;
         let id = format!("{}-{}", self.pick(&[0, end, end.saturating_add(5), i64::MAX]), epoch_of(&last));

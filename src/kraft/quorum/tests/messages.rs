@@ -29,7 +29,7 @@ async fn contradictory_requests_are_refused_and_change_nothing() {
         };
         let (end, next) = ((last.index, term), Vote::new_committed(term + 1, other));
         let entry = |term, payload| [Entry { log_id: log_id(last.index + 1, term), payload }];
-        let no_voters = EntryPayload::Membership(Membership::new(Vec::new(), BTreeMap::<u64, Voter>::new()));
+        let no_voters = EntryPayload::Membership(Membership::new(Vec::new(), BTreeMap::<u64, Voter>::new()).unwrap());
         let requests = [
             vote(Vote::new(term + 1, own)),
             vote(Vote::new_committed(term + 1, other)),
@@ -65,7 +65,7 @@ async fn a_snapshot_with_later_entries_needs_later_offsets() {
     let is_accepted = async |entries: u64, offsets: i64| {
         let last = log_id(last.index + entries, last.leader_id.term);
         let last_membership = StoredMembership::new(*members.log_id(), members.membership().clone());
-        let meta = SnapshotMeta { last_log_id: Some(last), last_membership, snapshot_id: String::new() };
+        let meta = SnapshotMeta { last_log_id: Some(last), last_membership };
         let body = SnapshotWriter::write(&image, epoch_of(&last), time, &snapshot_header(&meta, time, None));
         let id = format!("{}-{}", image.position.offset.0 + offsets, epoch_of(&last));
         let request = Request::Snapshot { vote: node.vote().into(), id, position: 0, size: body.len() };
@@ -77,6 +77,29 @@ async fn a_snapshot_with_later_entries_needs_later_offsets() {
     assert!(is_accepted(1, 1).await, "a leader may send a snapshot again");
     assert!(!is_accepted(2, 1).await);
     assert!(is_accepted(2, 2).await);
+    network.finish().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_commits_no_entry_of_a_later_one() {
+    let network = Network::with_cluster(&A).await;
+    let quorum = A.map(|name| network.node(name)).into_iter().find(|quorum| !quorum.is_active()).unwrap();
+    let node = &quorum.0.node;
+    let last = node.peers.log.state().last.unwrap();
+    let later = |entries: u64| log_id(last.index + entries, last.leader_id.term);
+    let append = async |previous: u64, committed: u64, entries: &[Entry]| {
+        let (previous, committed) = (Some(later(previous).into()), Some(later(committed).into()));
+        let request = Request::Append { vote: node.vote().into(), previous, committed, acknowledged: None };
+        let header =
+            Header { directory: Some(TopicId(node.voter.directory_id)), sender: None, ..node.peers.header(request) };
+        let response = quorum.receive(encode(&header, &encode_entries(entries, &TermLeaders::default()))).await;
+        decode::<Result<Appended, String>>(&response).unwrap().0.unwrap()
+    };
+    assert!(matches!(append(5, 5, &[]).await, Appended::Conflict));
+    assert!(matches!(append(0, 5, &[]).await, Appended::Success(_)));
+    let entry = Entry { log_id: later(1), payload: EntryPayload::Blank };
+    assert!(matches!(append(0, 0, &[entry]).await, Appended::Success(_)));
+    assert_eq!(node.raft.with_raft_state(|state| state.local_committed().copied()).await.unwrap(), Some(last));
     network.finish().await;
 }
 
