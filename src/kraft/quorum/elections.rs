@@ -41,6 +41,9 @@ impl Node {
         let (mut previous, mut failed_elections) = (self.vote(), 0);
         loop {
             let vote = self.vote();
+            if vote.leader_id.voted_for == Some(self.id) {
+                self.role.was_candidate.store(true, Ordering::Relaxed);
+            }
             if std::mem::replace(&mut previous, vote) != vote {
                 failed_elections = if vote.committed { 0 } else { failed_elections + 1 };
                 *self.role.elected_at.lock() = self.has_won(vote).then(Instant::now);
@@ -94,7 +97,9 @@ impl Node {
     async fn follow(&self, vote: Vote, members: &Membership, failed_elections: u32) {
         let settings = &self.peers.settings;
         if self.is_only_voter() {
-            if failed_elections == 0 || vote.leader_id.voted_for != Some(self.id) {
+            // The metrics show a vote only when it is on disk. So a leader's entries can appear before its vote, which restarts this.
+            let is_newest = self.raft.with_raft_state(move |state| *state.vote_ref() == vote).await.unwrap_or(false);
+            if is_newest && (failed_elections == 0 || vote.leader_id.voted_for != Some(self.id)) {
                 let _ = self.start_election().await;
             }
             return std::future::pending().await;

@@ -11,6 +11,7 @@ use super::peers::messages::Status;
 use super::peers::network::Peers;
 use super::store::committed_log::CommittedLog;
 use super::store::state_machine::StateMachine;
+use super::succession::PREDECESSOR;
 use super::supervision::Failure;
 use crate::metadata::Published;
 use crate::runtime::Watched;
@@ -88,6 +89,8 @@ pub(super) struct Role {
     pub(super) lost_at: Mutex<Option<Instant>>,
     /// When this node last won an election.
     pub(super) elected_at: Mutex<Option<Instant>>,
+    /// Whether this process has seen a vote of this node for itself.
+    pub(super) was_candidate: AtomicBool,
     /// The last term in which this node has given up its leadership.
     pub(super) resigned_term: AtomicU64,
     /// Whether the process is about to stop, so that it must not lead again.
@@ -142,7 +145,20 @@ impl Node {
     /// Whether this node is a voter. After the loss of a disk, the log may name an earlier directory with the same node id.
     pub(super) fn has_vote(&self, members: &Membership) -> bool {
         let is_this = |voter: &Voter| voter.directory_id == self.voter.directory_id;
-        is_voter(members, self.id) && (members.get_node(&self.id).is_some_and(is_this) || self.is_only_member(members))
+        is_voter(members, self.id)
+            && (members.get_node(&self.id).is_some_and(is_this) || self.is_only_member(members))
+            && !self.was_alone_long_ago(members)
+    }
+
+    /// Whether the log names this node as the only voter because it is an incomplete copy, of which the rest adds the others.
+    ///
+    /// A node becomes the only voter as the leader, and no other one can lead before it has added them. So if it has since followed another
+    /// leader, it has lost its log. The stored vote shows that after a restart too.
+    fn was_alone_long_ago(&self, members: &Membership) -> bool {
+        !self.role.was_candidate.load(Ordering::Relaxed)
+            && is_majority(members, |id| id == self.id)
+            && self.peers.settings.has_others(node_id(self.id))
+            && self.vote().leader_id.voted_for.is_some_and(|id| id != self.id && id != PREDECESSOR)
     }
 
     /// Whether the log names no other node. Its directory id may then be outdated, if `meta.properties` was lost.

@@ -13,7 +13,7 @@ use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs};
 use std::collections::BTreeMap;
 
 /// Stands for the leader of Kafka's quorum, from which the first snapshot comes.
-const PREDECESSOR: u64 = i32::MAX as u64;
+pub(super) const PREDECESSOR: u64 = i32::MAX as u64;
 
 fn membership(voters: BTreeMap<BrokerId, Voter>) -> Membership {
     let nodes: BTreeMap<u64, Voter> =

@@ -89,3 +89,44 @@ async fn a_new_voter_first_appears_beside_the_old_ones() {
     assert_eq!(voters, [vec![old.clone()], vec![old, new.clone()], vec![new]]);
     network.finish().await;
 }
+
+/// The first node has been the only voter for more entries than one message has. It returns with its directory id and an empty log, as
+/// after a time as a broker, and so reads again that it is alone.
+#[tokio::test(start_paused = true)]
+async fn a_node_that_copies_the_log_does_not_lead_because_it_once_was_alone() {
+    for is_restarted in [false, true] {
+        let network = Network::new();
+        let start = |name, voters| network.start_with_snapshots(name, network.settings(name, voters), 1000);
+        let first = start("a1", &["a1"]).await;
+        for number in 1..100 {
+            create(&first, [number]).await;
+        }
+        for name in ["a2", "a3"] {
+            start(name, &A).await;
+        }
+        network.expect_agreement(&A).await;
+        let directory_id = network.identity("a1").directory_id;
+        first.0.node.remove_voter(BrokerId(1), directory_id).await.unwrap();
+        network.stop("a1").await;
+        drop(first);
+        network.wipe("a1");
+        fs::create_dir(network.directory("a1")).unwrap();
+        fs::write(network.directory("a1").join("id"), directory_id.as_bytes()).unwrap();
+
+        let mut returned = start("a1", &A).await;
+        let copying = async {
+            while returned.0.node.peers.log.state().last.is_none() {
+                sleep(Duration::from_millis(1)).await;
+            }
+        };
+        timeout(TIMEOUT * 10, copying).await.unwrap();
+        if is_restarted {
+            network.stop("a1").await;
+            drop(returned);
+            returned = start("a1", &A).await;
+        }
+        assert_eq!(Vec::from_iter(returned.0.node.members().membership().voter_ids()), [1]);
+        assert_ne!(network.expect_agreement(&A).await, "a1");
+        network.finish().await;
+    }
+}

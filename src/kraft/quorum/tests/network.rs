@@ -105,7 +105,12 @@ impl Network {
     }
 
     pub(super) async fn start(&self, name: &str, settings: PeerSettings) -> Quorum {
-        let quorum = Quorum::open_simulated(&self.directory(name), self.identity(name), settings, 20).await.unwrap();
+        self.start_with_snapshots(name, settings, 20).await
+    }
+
+    /// The same, with a snapshot after so many entries.
+    pub(super) async fn start_with_snapshots(&self, name: &str, settings: PeerSettings, every: u64) -> Quorum {
+        let quorum = Quorum::open_simulated(&self.directory(name), self.identity(name), settings, every).await.unwrap();
         self.running.lock().insert(address(name), quorum.clone());
         quorum
     }
