@@ -2,8 +2,8 @@
 //!
 //! `tests/data/released` has one directory for each release. That release wrote it and stopped cleanly.
 //! `aced647` has format 1 of the directory and 2 of the metadata log, `cc37901` format 3 of the metadata log, and `401efa2` format 4.
-//! `f1ea16c8` is the last one without checksums for its small files. `bc0de13f-killed` was killed instead, and has format 2 of the
-//! directory, with a journal. To add one:
+//! `f1ea16c8` is the last one without checksums for its small files. Those that end in `-killed` were killed instead, and have format 2
+//! of the directory, with a journal. To add one:
 //!
 //! ```sh
 //! KLAMM_TEST_RELEASE=cc37901 KLAMM_TEST_BINARY=/path/to/klamm cargo test --test offline released:: -- --ignored
@@ -229,6 +229,16 @@ fn the_directory_of_the_fifth_release_is_complete_and_survives_restarts_and_kill
 #[test]
 fn the_directory_of_the_killed_fifth_release_is_complete_by_its_journal() {
     open_stop_and_kill("bc0de13f-killed", 33, &["alice"]);
+}
+
+#[test]
+fn the_directory_of_the_sixth_release_is_complete_and_survives_restarts_and_kills() {
+    open_stop_and_kill("786935e6", 33, &["alice"]);
+}
+
+#[test]
+fn the_directory_of_the_killed_sixth_release_is_complete_by_its_journal() {
+    open_stop_and_kill("786935e6-killed", 33, &["alice"]);
 }
 
 fn open_stop_and_kill(release: &str, metadata_version: i16, expected_users: &[&str]) {
