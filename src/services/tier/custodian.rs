@@ -7,7 +7,7 @@ use super::failure::Failure;
 use super::history::Kind;
 use super::portable;
 use crate::metadata::{ControlRecord, SnapshotWriter};
-use crate::remote::{Backup, ClusterRecord, Condition, Folder, intact};
+use crate::remote::{Backup, ClusterRecord, Condition, Cut, Folder, intact};
 use crate::runtime::{Watched, on_blocking_pool};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicId};
 use bytes::Bytes;
@@ -89,8 +89,16 @@ impl Custodian {
             Some(same) if is_intact(cx, same).await? => backup.key.clone_from(&same.key),
             Some(_) | None => drop(cx.store.put(&backup.key, bytes, Condition::Always).await?),
         }
-        let cut = cut.filter(|(generation, _)| *generation == record.generation).map(|(_, cut)| cut);
-        backup.cut = cut.or_else(|| earlier?.cut.clone());
+        let mut cut = cut.filter(|(generation, _)| *generation == record.generation).map(|(_, cut)| cut);
+        let published = earlier.and_then(|earlier| earlier.cut.as_ref());
+        // While this broker was paused, another one may have replaced and deleted its cut. The times alone could be those of a wrong clock.
+        if let Some(own) = &cut
+            && published.is_some_and(|published| published.at > own.at)
+            && intact(Cut::read(&cx.store, &own.key).await)?.is_none()
+        {
+            cut = None;
+        }
+        backup.cut = cut.or_else(|| published.cloned());
         let complete_at = backup.cut.as_ref().map(|cut| cut.at);
         backup.complete_at = complete_at.or(earlier.and_then(|earlier| earlier.complete_at));
         record.backup = Some(backup);
