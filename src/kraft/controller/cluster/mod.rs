@@ -273,23 +273,16 @@ impl Controller {
                 Err(error) => AlterPartitionResponse::default().with_error_code(error.code.code()),
             };
         }
+        let settings = &self.cluster.settings;
         if let Some(copies) = json::decode::<Vec<_>>(&request.unknown_tagged_fields, COPIES_TAG) {
-            let decided = self.answer(|image| {
-                let broker = heartbeat::check_epoch(image, BrokerId(request.broker_id.0), request.broker_epoch)?;
-                Ok(copies::decide(image, &self.cluster.settings, broker.id, &copies))
-            });
-            return AlterPartitionResponse::default()
-                .with_error_code(decided.await.map_or_else(|error| error.code.code(), |_| 0));
+            return self.answer_report(&request, |image, id| copies::decide(image, settings, id, &copies)).await;
         }
         if let Some(synced) = json::decode::<Vec<_>>(&request.unknown_tagged_fields, SYNCED_REPLICAS_TAG) {
-            let decided = self.answer(|image| {
-                let broker = heartbeat::check_epoch(image, BrokerId(request.broker_id.0), request.broker_epoch)?;
-                Ok(reassignment::decide_synced(image, &self.cluster.settings, broker.id, &synced))
-            });
-            return AlterPartitionResponse::default()
-                .with_error_code(decided.await.map_or_else(|error| error.code.code(), |_| 0));
+            return self
+                .answer_report(&request, |image, id| reassignment::decide_synced(image, settings, id, &synced))
+                .await;
         }
-        match self.answer(|image| isr::decide(image, &self.cluster.settings, &request)).await {
+        match self.answer(|image| isr::decide(image, settings, &request)).await {
             Ok(decided) => AlterPartitionResponse::default().with_topics(decided.reply),
             Err(error) => AlterPartitionResponse::default().with_error_code(error.code.code()),
         }
@@ -395,6 +388,19 @@ impl Controller {
                 .with_error_code(error.code.code())
                 .with_error_message(error.message()),
         }
+    }
+
+    /// As [`answer`](Controller::answer), for a report that a broker has sent in its current epoch.
+    async fn answer_report(
+        &self,
+        request: &AlterPartitionRequest,
+        decide: impl Fn(&ClusterImage, BrokerId) -> Decision<()>,
+    ) -> AlterPartitionResponse {
+        let decided = self.answer(|image| {
+            let broker = heartbeat::check_epoch(image, BrokerId(request.broker_id.0), request.broker_epoch)?;
+            Ok(decide(image, broker.id))
+        });
+        AlterPartitionResponse::default().with_error_code(decided.await.map_or_else(|error| error.code.code(), |_| 0))
     }
 
     /// As [`answer`](Controller::answer), within the limits for a user's request.
