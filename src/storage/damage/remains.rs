@@ -2,9 +2,8 @@
 
 use crate::Error;
 use crate::record::{BatchView, EndMarker, HEADER_BYTES};
-use crate::segment::scanner::{
-    CHECKSUMMED_FROM, CRC_AT, LAST_OFFSET_DELTA_AT, LENGTH_AT, MAGIC_AT, RECORD_COUNT_AT, Scanner, Span,
-};
+use crate::segment::crc_reader::CRC_START;
+use crate::segment::scanner::{CRC_AT, LAST_OFFSET_DELTA_AT, LENGTH_AT, MAGIC_AT, RECORD_COUNT_AT, Scanner, Span};
 use crate::types::ProducerId;
 use bytes::Buf;
 use std::ops::RangeInclusive;
@@ -66,7 +65,7 @@ fn correct_one_byte(batch: &mut [u8]) -> bool {
     for at in CRC_AT..batch.len() {
         // The last step restores the byte.
         for _ in 0..=u8::MAX {
-            let (start, checked) = batch.split_at(CHECKSUMMED_FROM as usize);
+            let (start, checked) = batch.split_at(CRC_START as usize);
             if start.ends_with(&crc32c::crc32c(checked).to_be_bytes()) {
                 return true;
             }

@@ -9,6 +9,7 @@
 //! If no copy of a last batch's header is left, and its values contain Kafka batches, the format does not tell these from records of the
 //! log. A put-back or a skip can then publish them.
 
+use super::crc_reader::CRC_START;
 use super::gaps::Gaps;
 use crate::Error;
 use crate::epochs::{EpochStart, epoch_at};
@@ -29,7 +30,6 @@ pub(crate) const MAGIC_AT: usize = 16;
 pub(crate) const CRC_AT: usize = 17;
 pub(crate) const LAST_OFFSET_DELTA_AT: usize = 23;
 pub(crate) const RECORD_COUNT_AT: usize = 57;
-pub(crate) const CHECKSUMMED_FROM: u64 = 21;
 /// More batches that contradict the list of epochs are no damage: Apache Kafka can leave a wrong list.
 const OUTVOTED_BATCHES_MAX: usize = 16;
 const EIO: i32 = 5;
@@ -179,7 +179,7 @@ impl Scanner {
     /// Computes the checksum of the batch stored in this range.
     pub(crate) fn checksum(&mut self, batch: Range<u64>) -> Result<u32, Error> {
         let mut crc = 0;
-        self.read(batch.start + CHECKSUMMED_FROM..batch.end, |piece| crc = crc32c::crc32c_append(crc, piece))?;
+        self.read(batch.start + CRC_START..batch.end, |piece| crc = crc32c::crc32c_append(crc, piece))?;
         Ok(crc)
     }
 
