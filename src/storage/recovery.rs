@@ -10,9 +10,9 @@
 //!   writes. Up to the end of the last compaction, missing offsets are accepted anyway, because the checkpoint may be older. So
 //!   are those within a segment of a compacted log, which a follower copies from its leader, and those that no index can span.
 //!
-//! The clean-shutdown marker shows whether the last process stopped cleanly. If not, the kernel's boot id ([`boot`](super::directory::boot)) shows
+//! The clean-shutdown marker shows whether the last process stopped cleanly. If not, the kernel's boot id ([`boot`](super::directory_files::boot)) shows
 //! whether it was *killed* during this boot, so that everything it wrote is in the page cache, or *lost* with its machine. A volume that fails loses
-//! its page cache too. So if a kill does not explain a log and a loss does, the [directory](super::directory::provenance) counts as lost.
+//! its page cache too. So if a kill does not explain a log and a loss does, the [directory](super::directory_files::provenance) counts as lost.
 //! Each case has a test of its name in `tests/recovery_cases.rs`:
 //!
 //! | case | found | action |

@@ -34,10 +34,10 @@ mod transactions;
 pub use findings::{Finding, Severity, VerifierEvent, VerifierSummary};
 
 use crate::cleaner::swap;
-use crate::directory::boot::{self, BootRecord, Origin};
-use crate::directory::checkpoint_files;
-use crate::directory::properties::{self, FormattedBy, MetaProperties};
-use crate::directory::provenance::Provenance;
+use crate::directory_files::boot::{self, BootRecord, Origin};
+use crate::directory_files::checkpoint_files;
+use crate::directory_files::properties::{self, FormattedBy, MetaProperties};
+use crate::directory_files::provenance::Provenance;
 use crate::layout::LastStop;
 use crate::layout::epochs_mark;
 use crate::layout::{lock, partition_directory};

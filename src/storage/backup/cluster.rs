@@ -16,7 +16,7 @@ use super::files::OpenFiles;
 use super::partitions::Topics;
 use super::signals::BackupSignal;
 use crate::Error;
-use crate::directory::properties::MetaProperties;
+use crate::directory_files::properties::MetaProperties;
 use crate::layout::lock;
 use crate::log::segment_limits::milliseconds;
 use crate::record::BatchInfo;

@@ -6,7 +6,7 @@
 use super::PAUSE;
 use super::segment_end::SegmentEnd;
 use crate::damage::exchange;
-use crate::directory::properties;
+use crate::directory_files::properties;
 use crate::layout::partition_directory;
 use crate::metadata_log::synced_end;
 use crate::record::BatchInfo;

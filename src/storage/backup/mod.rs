@@ -21,10 +21,10 @@ mod segment_end;
 pub(super) mod signals;
 mod transactions;
 
-use crate::directory::boot::{self, BootRecord, Origin};
-use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::directory::provenance::Provenance;
 use crate::directory::unreplayed::needed_journal;
+use crate::directory_files::boot::{self, BootRecord, Origin};
+use crate::directory_files::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::directory_files::provenance::Provenance;
 use crate::layout::lock;
 use crate::layout::partition_directory;
 use crate::layout::partition_directory::CLUSTER_METADATA;
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn the_backup_of_an_earlier_version_does_not_look_as_if_it_had_lost_its_checksums() {
-        use crate::directory::checkpoint_files::{CheckpointFiles, RECOVERY_POINTS};
+        use crate::directory_files::checkpoint_files::{CheckpointFiles, RECOVERY_POINTS};
         let [data, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         DataDirectory::open(data.path(), BrokerId(1)).unwrap().format(&ClusterId::random()).unwrap();
         [CLUSTER_METADATA, "orders-0"].iter().for_each(|name| fs::create_dir(data.path().join(name)).unwrap());

@@ -7,9 +7,9 @@
 
 use super::files::{CopiedFiles, OpenFiles, create_folder};
 use crate::Error;
-use crate::directory::boot;
-use crate::directory::checkpoint_files::{self, CheckpointFiles, Lines, LogStartsFile};
-use crate::directory::provenance::Provenance;
+use crate::directory_files::boot;
+use crate::directory_files::checkpoint_files::{self, CheckpointFiles, Lines, LogStartsFile};
+use crate::directory_files::provenance::Provenance;
 use crate::epochs;
 use crate::epochs::LeaderEpochs;
 use crate::layout::LastStop;

@@ -3,7 +3,7 @@
 //! Invariant: it never names a position that is not on disk. It is not synced, so it may be behind, or damaged.
 
 use super::DataDirectory;
-use super::checkpoint_files::Lines;
+use crate::directory_files::checkpoint_files::Lines;
 use crate::runtime::logging::{debug, error};
 use crate::types::{Offset, OffsetAndEpoch, TopicPartition};
 use crate::{Error, Provenance, checkpoint};

@@ -1,7 +1,7 @@
-//! Writes the offsets of the logs to the [checkpoint files](super::checkpoint_files).
+//! Writes the offsets of the logs to the [checkpoint files](crate::directory_files::checkpoint_files).
 
 use super::DataDirectory;
-use super::checkpoint_files::{CheckpointFiles, Lines};
+use crate::directory_files::checkpoint_files::{CheckpointFiles, Lines};
 use crate::types::{Offset, TopicPartition};
 use crate::{Error, Log};
 use std::sync::Arc;

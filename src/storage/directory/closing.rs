@@ -1,6 +1,7 @@
 //! The clean stop of a data directory.
 
-use super::{DataDirectory, PROGRESS_INTERVAL, clean_shutdown, registration};
+use super::{DataDirectory, PROGRESS_INTERVAL};
+use crate::directory_files::{clean_shutdown, registration};
 use crate::parallel_reads::DESCRIPTORS_PER_THREAD;
 use crate::runtime::logging::{info, warn};
 use crate::runtime::{Parallel, in_parallel};

@@ -4,7 +4,7 @@
 //! without a journal too, because the version also tells the copy of a stopped broker from that of a running one.
 
 use super::DataDirectory;
-use super::properties::{self, MetaProperties};
+use crate::directory_files::properties::{self, MetaProperties};
 use crate::log::journal::replay::{JournalContents, Target};
 use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicPartition};

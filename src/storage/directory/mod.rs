@@ -13,18 +13,12 @@
 //! Source: Kafka's `LogManager`, `LogDirUtils`, `PartitionMetadataFile`, `CleanShutdownFileHandler`.
 
 pub(super) mod applied;
-pub(super) mod boot;
-pub(super) mod checkpoint_files;
 mod checkpoints;
-pub(super) mod clean_shutdown;
 mod closing;
 mod failed_partitions;
 mod journal;
 mod metadata;
 mod opening;
-pub(super) mod properties;
-pub(super) mod provenance;
-pub(super) mod registration;
 mod removals;
 mod replacement;
 pub(super) mod restore_mark;
@@ -37,13 +31,14 @@ pub(crate) mod unreplayed;
 pub use truncation::{Truncated, Truncation};
 
 use crate::deletions::PendingDeletions;
-use crate::directory::boot::{BootRecord, Origin};
-use crate::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, LogStartsFile};
 use crate::directory::failed_partitions::FailedPartitions;
-use crate::directory::properties::{FormattedBy, MetaProperties};
-use crate::directory::provenance::{Completeness, CopyKind, Provenance};
-use crate::directory::registration::Registration;
 use crate::directory::startup_reserve::StartupReserve;
+use crate::directory_files::boot::{BootRecord, Origin};
+use crate::directory_files::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, LogStartsFile};
+use crate::directory_files::properties::{FormattedBy, MetaProperties};
+use crate::directory_files::provenance::{Completeness, CopyKind, Provenance};
+use crate::directory_files::registration::Registration;
+use crate::directory_files::{boot, checkpoint_files, clean_shutdown, properties, registration};
 use crate::file_system::{FileSystemSync, allocation_for};
 use crate::layout::created_directories::CreatedDirectories;
 use crate::layout::epochs_mark;

@@ -1,12 +1,12 @@
 //! Opens the logs of a data directory.
 
 use super::DataDirectory;
-use super::checkpoint_files::Lines;
 use crate::checkpoint::Offsets;
 use crate::cleaner::swap::SWAP;
 use crate::config::LogConfig;
 use crate::damage::exchange;
-use crate::directory::provenance::Provenance;
+use crate::directory_files::checkpoint_files::Lines;
+use crate::directory_files::provenance::Provenance;
 use crate::layout::LastStop;
 use crate::layout::partition_directory;
 use crate::log::known_damage;

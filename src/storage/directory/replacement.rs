@@ -5,7 +5,8 @@
 //! * `klamm.replaced-metadata` exists from before that until a start has compared the partitions with the new log. Nothing else shows
 //!   whether a topic that the log lacks was deleted.
 
-use super::{DataDirectory, applied, clean_shutdown, registration};
+use super::{DataDirectory, applied};
+use crate::directory_files::{clean_shutdown, registration};
 use crate::layout::partition_directory;
 use crate::layout::partition_directory::{CLUSTER_METADATA, DELETE, FoundPartition, STRAY};
 use crate::metadata_log::directory;

@@ -1,9 +1,9 @@
 //! Replaces or gives up the damaged records of a partition, so that its log opens and reads again.
 
 use super::DataDirectory;
-use super::checkpoint_files::Lines;
 use super::removals::complete_files;
 use crate::config::LogConfig;
+use crate::directory_files::checkpoint_files::Lines;
 use crate::layout::LastStop;
 use crate::log::segment_limits::segment_bytes;
 use crate::segment::gaps;

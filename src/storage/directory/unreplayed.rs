@@ -1,7 +1,7 @@
 //! The journal, for tools that read a data directory after a crash.
 
-use super::boot::{self, BootRecord};
-use super::properties;
+use crate::directory_files::boot::{self, BootRecord};
+use crate::directory_files::properties;
 use crate::layout::{lock, partition_directory};
 use crate::log::journal::replay::JournalContents;
 use crate::{Error, system};

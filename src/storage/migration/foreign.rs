@@ -8,8 +8,8 @@
 //!
 //! Source: Kafka's `MetaProperties`, `ProducerStateManager`, `Snapshots`.
 
-use crate::directory::clean_shutdown;
-use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::directory_files::clean_shutdown;
+use crate::directory_files::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::layout::lock;
 use crate::layout::partition_directory;
 use crate::layout::partition_directory::{CLUSTER_METADATA, FoundPartition};

@@ -5,7 +5,7 @@
 //!
 //! Source: Kafka's `Formatter`, `BootstrapMetadata` (KIP-778, KIP-1170).
 
-use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::directory_files::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::layout::lock;
 use crate::layout::partition_directory::CLUSTER_METADATA;
 use crate::runtime::Disk;

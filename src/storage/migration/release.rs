@@ -9,9 +9,10 @@
 //!
 //! Source: Kafka's `LogManager`, `UnifiedLog.parseTopicPartitionName`, `BootstrapDirectory`.
 
-use crate::directory::checkpoint_files::CheckpointFiles;
-use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::directory::{boot, clean_shutdown, registration, startup_reserve};
+use crate::directory::startup_reserve;
+use crate::directory_files::checkpoint_files::CheckpointFiles;
+use crate::directory_files::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::directory_files::{boot, clean_shutdown, registration};
 use crate::layout::epochs_mark;
 use crate::layout::lock;
 use crate::layout::partition_directory;
@@ -150,7 +151,7 @@ impl StoppedDirectory {
         // Kafka does not use them. If Klamm gets the directory back, it must not continue from an old metadata position.
         for ours in [
             boot::BACKUP_ENDS,
-            crate::directory::checkpoint_files::SYNCED_ENDS,
+            crate::directory_files::checkpoint_files::SYNCED_ENDS,
             boot::FILE_NAME,
             epochs_mark::FILE_NAME,
             registration::FILE_NAME,

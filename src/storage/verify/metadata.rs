@@ -2,7 +2,7 @@
 
 use super::findings::{Finding, Reporter, Severity, reason};
 use crate::StoredMetadata;
-use crate::directory::{clean_shutdown, registration};
+use crate::directory_files::{clean_shutdown, registration};
 use crate::layout::LastStop;
 use crate::types::Offset;
 use std::path::Path;

@@ -6,7 +6,7 @@ use super::findings::{Finding, Reporter, Severity, VerifierSummary, reason};
 use super::segment::{self as one_segment, LogState, OffsetSequence};
 use super::transactions::Transactions;
 use crate::cleaner::swap;
-use crate::directory::{boot, checkpoint_files};
+use crate::directory_files::{boot, checkpoint_files};
 use crate::layout::LastStop;
 use crate::layout::partition_directory;
 use crate::layout::partition_directory::TIERED;

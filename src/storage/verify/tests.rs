@@ -1,7 +1,7 @@
 //! Verifies directories with an intact log, and with each kind of damage.
 
 use super::*;
-use crate::directory::clean_shutdown;
+use crate::directory_files::clean_shutdown;
 use crate::record::{BatchBuilder, Compression};
 use crate::tests::{Disk, NOW, append, batch_at, epoch};
 use crate::types::{ProducerEpoch, ProducerId, Sequence, TimestampMs};

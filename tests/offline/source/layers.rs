@@ -17,6 +17,7 @@ const LAYERS: &[&[&str]] = &[
     &["log"],
     &["cleaner", "reindex", "usage"],
     &["damage", "recovery"],
+    &["directory_files"],
     &["directory"],
     &["backup", "migration", "verify"],
 ];

@@ -1,7 +1,7 @@
 //! Repairs a log from a second one, which has the same history, but its own segments and its own rounds of compaction.
 
 use super::*;
-use crate::directory::boot::{BootRecord, Origin};
+use crate::directory_files::boot::{BootRecord, Origin};
 use crate::runtime::{Change, DiskWatcher};
 use crate::system::boot_id;
 use crate::verify::Verifier;

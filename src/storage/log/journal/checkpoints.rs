@@ -146,7 +146,7 @@ impl Journal {
     }
 
     /// Writes the entries that an earlier process has left to their segments, and removes its files. Refuses damage, unless the
-    /// directory [`is_live_copy`](crate::directory::boot::BootRecord::may_be_live_copy). `inspect` gets the entries first.
+    /// directory [`is_live_copy`](crate::directory_files::boot::BootRecord::may_be_live_copy). `inspect` gets the entries first.
     pub(crate) fn recover(
         &self,
         is_live_copy: bool,

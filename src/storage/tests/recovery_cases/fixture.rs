@@ -4,7 +4,7 @@
 //! as many records were appended again. After that, the process stops cleanly, is killed, or is lost with its machine.
 
 use super::*;
-use crate::directory::boot;
+use crate::directory_files::boot;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;

@@ -11,9 +11,9 @@
 //!
 //! The times of files prove nothing: `chown -R` changes them too. So files that are copied over the originals can pass for them.
 
-use crate::directory::boot::{self, BootRecord, Origin};
-use crate::directory::clean_shutdown;
-use crate::directory::registration::Registration;
+use crate::directory_files::boot::{self, BootRecord, Origin};
+use crate::directory_files::clean_shutdown;
+use crate::directory_files::registration::Registration;
 use crate::layout::LastStop;
 use crate::types::BrokerEpoch;
 use crate::{Error, system};
@@ -102,7 +102,7 @@ impl Provenance {
     }
 
     /// `None` for an original. Otherwise the cluster may have continued beyond the state of this directory.
-    pub(super) fn copy_kind(self) -> Option<CopyKind> {
+    pub(crate) fn copy_kind(self) -> Option<CopyKind> {
         match self {
             Provenance::Clean | Provenance::Killed | Provenance::PowerLoss => None,
             Provenance::Moved => Some(CopyKind::Move),
@@ -111,7 +111,7 @@ impl Provenance {
     }
 
     /// Whether it is a copy whose logs need recovery.
-    pub(super) fn is_unclean_copy(self) -> bool {
+    pub(crate) fn is_unclean_copy(self) -> bool {
         self.copy_kind().is_some() && !self.is_clean()
     }
 

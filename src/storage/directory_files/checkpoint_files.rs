@@ -74,7 +74,7 @@ impl File {
 }
 
 impl Lines {
-    pub(super) fn for_log(log: &Log) -> Lines {
+    pub(crate) fn for_log(log: &Log) -> Lines {
         if !log.has_files() {
             return Lines { cleaned: log.cleaned(), ..Lines::default() };
         }
@@ -177,12 +177,12 @@ impl CheckpointFiles {
     }
 
     /// Whether it is enough to write the lines that change.
-    pub(super) fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.has_recovery_points && !self.is_outdated
     }
 
     /// Files with only these lines.
-    pub(super) fn from_lines(lines: &[(&TopicPartition, Lines)]) -> CheckpointFiles {
+    pub(crate) fn from_lines(lines: &[(&TopicPartition, Lines)]) -> CheckpointFiles {
         let mut files = CheckpointFiles { has_recovery_points: true, ..CheckpointFiles::default() };
         lines.iter().for_each(|(name, lines)| files.set(name, *lines));
         files
@@ -300,7 +300,7 @@ impl CheckpointFiles {
     }
 
     /// Removes the lines of a partition durably, before its log is created.
-    pub(super) fn remove_durably(
+    pub(crate) fn remove_durably(
         &mut self,
         disk: &Disk,
         topic_partition: &TopicPartition,
@@ -314,7 +314,7 @@ impl CheckpointFiles {
     }
 
     /// Changes the lines of some partitions durably. After an error, the lines in memory are those on disk.
-    pub(super) fn change(
+    pub(crate) fn change(
         &mut self,
         disk: &Disk,
         directory: &Path,

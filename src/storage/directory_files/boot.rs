@@ -105,7 +105,7 @@ impl BootRecord {
         BootRecord { boot_id: BACKUP.into(), origin: Origin::Backup(time, BackupFormat::WithEnds(stamp)), failed }
     }
 
-    pub(super) fn for_restore(now: SystemTime) -> BootRecord {
+    pub(crate) fn for_restore(now: SystemTime) -> BootRecord {
         let origin = Origin::Backup(IsoTime::format_utc(now, 0), BackupFormat::Plain);
         BootRecord { boot_id: BACKUP.into(), origin, failed: BTreeMap::new() }
     }
@@ -142,7 +142,7 @@ impl BootRecord {
     }
 
     /// Logs if the directory is a copy.
-    pub(super) fn log_origin(&self, directory: &Path) {
+    pub(crate) fn log_origin(&self, directory: &Path) {
         let path = directory.display();
         match &self.origin {
             Origin::Unknown | Origin::Here => {}

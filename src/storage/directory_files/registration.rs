@@ -16,7 +16,7 @@
 //! The proof can fail without a loss: after a kill within about a second of the removal of a partition, after a second
 //! crash before the partitions were open, and after a power failure before a new topic was listed.
 
-use crate::directory::clean_shutdown;
+use crate::directory_files::clean_shutdown;
 use crate::original;
 use crate::runtime::Disk;
 use crate::system::FileStatus;
