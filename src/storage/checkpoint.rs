@@ -15,7 +15,7 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 const VERSION: i64 = 0;
-/// Begins the line with a checksum. Kafka and earlier versions read it as that of an unknown partition, and drop it.
+/// Begins the line with a checksum. Kafka reads it as that of an unknown partition, and drops it.
 const CHECKSUM_ENTRY: &str = "__klamm_checksum -1 ";
 
 /// Replaces a file durably: writes a temporary file, syncs and renames it, then syncs the directory.

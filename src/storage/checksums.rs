@@ -4,7 +4,7 @@
 //!
 //! Invariants:
 //! * a file that does not match is rebuilt from the batches. So an outdated checksum only costs time;
-//! * if this file is lost or damaged, no index below the recovery point matches. Only files from before it existed are taken as they are.
+//! * if this file is lost or damaged, no index below the recovery point matches.
 //!
 //! | line | contents |
 //! |---|---|
@@ -95,12 +95,17 @@ impl Checksums {
         text
     }
 
-    /// Overwrites the file if a crash cannot tear that write. Replacing it took almost half of the time to close a log.
-    pub(super) fn write(&self, disk: &Disk, directory: &Path) -> Result<(), Error> {
-        let (path, lines) = (directory.join(FILE_NAME), self.format());
+    /// The whole file.
+    pub(super) fn to_text(&self) -> String {
+        let lines = self.format();
         let length = checkpoint::with_checksum(lines.clone()).len();
         let padding = " ".repeat(length.next_multiple_of(STEP_BYTES) - length);
-        let text = checkpoint::with_checksum(lines.replacen('\n', &format!("{padding}\n"), 1));
+        checkpoint::with_checksum(lines.replacen('\n', &format!("{padding}\n"), 1))
+    }
+
+    /// Overwrites the file if a crash cannot tear that write. Replacing it took almost half of the time to close a log.
+    pub(super) fn write(&self, disk: &Disk, directory: &Path) -> Result<(), Error> {
+        let (path, text) = (directory.join(FILE_NAME), self.to_text());
         let has_length = |file: &File| file.metadata().is_ok_and(|found| found.len() == text.len() as u64);
         let written = match disk.open(&path) {
             Ok(file) if text.len() <= SECTOR_BYTES && has_length(&file) => disk.write_at(&file, text.as_bytes(), 0),

@@ -23,9 +23,10 @@
 //! | damage inside segments | `damage/mod.rs` |
 //! | copying a running broker | `backup/mod.rs` |
 //! | what concerns all logs together | `directory/mod.rs` |
+//! | directories of earlier releases and of Kafka | `import/mod.rs` |
 //!
 //! The modules form layers, and each uses only those below it. From the bottom, the main ones are `layout`, `segment`, `producer`, `log`,
-//! `cleaner`, `damage` and `recovery`, `directory`, and the offline commands. `tests/offline/source/layers.rs` has the whole list.
+//! `cleaner`, `damage` and `recovery`, `import`, `directory`, and the offline commands. `tests/offline/source/layers.rs` has the whole list.
 //!
 //! After a failed write or sync, a log goes offline. Klamm does not sync it again, because a second sync can succeed even though the kernel
 //! has dropped the data. A full disk at an append, or a lack of file descriptors, leaves the log online. After a crash, recovery
@@ -48,6 +49,7 @@ mod epochs;
 mod error;
 mod file_system;
 mod freeing;
+mod import;
 mod layout;
 mod log;
 mod metadata_log;

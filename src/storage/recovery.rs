@@ -119,8 +119,6 @@ pub(super) struct LogCheckpoints {
     pub(super) log_start: Option<Offset>,
     /// The file of log starts is missing or damaged.
     pub(super) lacks_log_start: bool,
-    /// Their writer kept no `klamm.checksums`.
-    pub(super) predates_checksums: bool,
     pub(super) high_watermark: Option<Offset>,
     pub(super) cleaned: Option<Offset>,
     /// No machine failure explains damage below this offset, although the other files may lag behind the batches.
@@ -183,7 +181,6 @@ impl Opening<'_> {
             return Ok(found);
         }
         let covered_end = match self.checkpoints.recovery_point {
-            _ if self.checkpoints.predates_checksums && !has_file => Offset::ZERO,
             None if self.last_stop == LastStop::Clean => Offset(i64::MAX),
             point => point.unwrap_or(Offset::ZERO),
         };
@@ -227,7 +224,7 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
             cleaned: checkpoints.cleaned,
         },
         last_stop,
-        // As in 0.3.0, an operator accepts the loss by removing the epochs of a refused log.
+        // An operator accepts the loss by removing the epochs of a refused log.
         epochs_show_start: if was_refused {
             has_epochs()
         } else {

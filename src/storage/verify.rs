@@ -36,8 +36,9 @@ pub use findings::{Finding, Severity, VerifierEvent, VerifierSummary};
 use crate::cleaner::swap;
 use crate::directory_files::boot::{self, BootRecord, Origin};
 use crate::directory_files::checkpoint_files;
-use crate::directory_files::properties::{self, FormattedBy, MetaProperties};
+use crate::directory_files::properties::{self, MetaProperties};
 use crate::directory_files::provenance::Provenance;
+use crate::import::Import;
 use crate::layout::LastStop;
 use crate::layout::epochs_mark;
 use crate::layout::{lock, partition_directory};
@@ -45,7 +46,7 @@ use crate::log::journal::replay::JournalContents;
 use crate::segment::gaps::Gaps;
 use crate::system;
 use crate::types::{ClusterId, Offset, TopicId, TopicPartition};
-use crate::{Error, StoredMetadata, checkpoint};
+use crate::{Error, StoredMetadata};
 use context::PartitionContext;
 use findings::{Reporter, reason};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -63,6 +64,7 @@ pub struct Verifier {
     is_copy: bool,
     is_live_copy: bool,
     provenance: Provenance,
+    has_current_epochs: bool,
     cluster_id: ClusterId,
     decode_topic_ids: TopicIdDecoder,
     /// The partitions that the last process could not open, and how the last process that wrote to them ended.
@@ -105,17 +107,17 @@ impl Verifier {
             what: "the file is missing: this is not a data directory".into(),
         })?;
         let path = &*system::literal_path(path);
+        let import = Import::for_directory(path, Some(&meta));
         let mut unreadable = Vec::new();
         let mut read = |name: &str| {
-            checkpoint::read_offsets(&path.join(name)).map(|(offsets, _)| offsets).unwrap_or_else(|error| {
+            import.offsets(name).unwrap_or_else(|error| {
                 unreadable.push(Finding::problem(Path::new(name), reason(&error)));
                 BTreeMap::new()
             })
         };
         let boot = BootRecord::read(&path.join(boot::FILE_NAME))?;
         let provenance = Provenance::for_directory(path, boot.as_ref());
-        let mut backup_ends = read(boot::BACKUP_ENDS);
-        backup_ends.retain(|name, _| boot.as_ref().is_none_or(|boot| boot.keeps_backup_end(name)));
+        let backup_ends = read(boot::BACKUP_ENDS);
         let mut synced_ends = read(checkpoint_files::SYNCED_ENDS);
         // In a plain copy, the file can be newer than the segments.
         synced_ends.retain(|_, _| provenance != Provenance::Copy);
@@ -135,7 +137,7 @@ impl Verifier {
         if let Some(Err(error)) = boot.as_ref().map(|boot| boot.check_backup(path)) {
             unreadable.push(Finding::problem(Path::new(boot::FILE_NAME), error.to_string()));
         }
-        let is_ours = meta.formatted_by == FormattedBy::Us;
+        let is_ours = !meta.is_from_kafka();
         let mut metadata_log_directory = is_ours.then(|| path.join(partition_directory::CLUSTER_METADATA));
         let mut directories = BTreeMap::new();
         for name in partition_directory::directories(path)? {
@@ -164,6 +166,7 @@ impl Verifier {
             is_copy,
             is_live_copy,
             provenance,
+            has_current_epochs: import.has_current_epochs(),
             cluster_id: meta.cluster_id,
             decode_topic_ids: |_, _| None,
             failed,
@@ -240,8 +243,7 @@ impl Verifier {
         let backup_end = self.offsets.backup_ends.get(topic_partition).copied();
         let context = PartitionContext {
             backup_end,
-            epochs_show_start: backup_end.is_some()
-                || checkpoint_files::has_current_epochs(&self.path, self.provenance),
+            epochs_show_start: backup_end.is_some() || self.has_current_epochs,
             topic_partition,
             directory,
             last_stop,

@@ -3,7 +3,7 @@
 //! `tests/data/released` has one directory for each release. That release wrote it and stopped cleanly.
 //! `aced647` has format 1 of the directory and 2 of the metadata log, `cc37901` format 3 of the metadata log, and `401efa2` format 4.
 //! `f1ea16c8` is the last one without checksums for its small files. Those that end in `-killed` were killed instead, and have format 2
-//! of the directory, with a journal. To add one:
+//! of the directory, with a journal. `disk::broker_cuts::conversion` interrupts their first start. To add one:
 //!
 //! ```sh
 //! KLAMM_TEST_RELEASE=cc37901 KLAMM_TEST_BINARY=/path/to/klamm cargo test --test offline released:: -- --ignored
@@ -12,7 +12,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::support::batch::{Batch, Record, ZSTD};
-use crate::support::broker::Broker;
+use crate::support::broker::{Broker, program};
 use crate::support::files::cleaner::wait_until_cleaned;
 use crate::support::files::damage::{FileDamage, logical_bytes, simulate_machine_crash};
 use crate::support::files::directory::{EARLIEST, OF_TOPIC, config, contents, copy, offset, records, topic};
@@ -29,7 +29,7 @@ use kafka_protocol::messages::{
 use tempfile::TempDir;
 
 /// The records have fixed timestamps, so retention must not delete them.
-const SETTINGS: &[&str] = &[
+pub const SETTINGS: &[&str] = &[
     "log.retention.ms=-1",
     "offsets.retention.minutes=2147483647",
     "offsets.topic.num.partitions=1",
@@ -144,16 +144,20 @@ fn write_the_directory() {
     assert!(bytes < 100_000, "{bytes} bytes are too many for the repository");
 }
 
-fn start_with_copy(release: &str) -> Broker {
-    let folder: TempDir = tempfile::tempdir().unwrap();
-    let data = folder.path().join("data");
-    copy(&directory_of(release), &data);
+/// Fills `data` with the directory of a release.
+pub fn copy_release(release: &str, data: &Path) {
+    copy(&directory_of(release), data);
     if release.ends_with(KILLED) {
         // After this power failure, only the journal has the last commit.
-        simulate_machine_crash(&data);
+        simulate_machine_crash(data);
         let segment = data.join(format!("__consumer_offsets-0/{:020}.log", 0));
         FileDamage::CutTo(logical_bytes(&segment) as usize - 20).apply(&segment);
     }
+}
+
+fn start_with_copy(release: &str) -> Broker {
+    let folder: TempDir = tempfile::tempdir().unwrap();
+    copy_release(release, &folder.path().join("data"));
     Broker::start_in(folder, SETTINGS)
 }
 
@@ -167,7 +171,7 @@ fn committed(client: &mut Client) -> i64 {
 }
 
 /// Expects all written data, and `more` additional records in the first partition of `orders`.
-fn expect_all(client: &mut Client, more: usize) {
+pub fn expect_all(client: &mut Client, more: usize) {
     let orders = topic(client, "orders");
     for partition in 0..ORDERS {
         let first = if partition == 1 { DELETED_BELOW } else { 0 };
@@ -239,6 +243,26 @@ fn the_directory_of_the_sixth_release_is_complete_and_survives_restarts_and_kill
 #[test]
 fn the_directory_of_the_killed_sixth_release_is_complete_by_its_journal() {
     open_stop_and_kill("786935e6-killed", 33, &["alice"]);
+}
+
+#[test]
+fn offline_commands_read_each_directory_without_a_change_and_its_backup_is_complete() {
+    for release in std::fs::read_dir(directory_of("")).unwrap().map(|entry| entry.unwrap().file_name()) {
+        let [original, restored] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let data = original.path().join("data");
+        copy_release(release.to_str().unwrap(), &data);
+        let before = contents(&data);
+        let (backup, partition) = (restored.path().join("data"), data.join("orders-2"));
+        for (command, paths) in
+            [("log verify", &[&data][..]), ("log cat", &[&partition]), ("backup", &[&data, &backup])]
+        {
+            let output = program().args(command.split(' ')).args(paths).output().unwrap();
+            assert!(output.status.success(), "{command} of {release:?}: {output:?}");
+        }
+        assert!(contents(&data) == before, "{release:?} has changed");
+        let broker = Broker::start_in(restored, SETTINGS);
+        expect_all(&mut broker.client(), 0);
+    }
 }
 
 fn open_stop_and_kill(release: &str, metadata_version: i16, expected_users: &[&str]) {

@@ -40,14 +40,24 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Makes a copied data directory pass for the original, last used since the machine booted. `klamm.boot` contains its own inode number,
-/// which differs in a copy; this function removes that number.
+/// Makes a copied data directory pass for the original. `klamm.boot` contains its own inode number, which differs in a copy.
 pub fn mark_as_original(data: &Path) {
+    rewrite_boot(data, None);
+}
+
+/// The same, and as if the machine had restarted since its last use.
+pub fn mark_as_rebooted(data: &Path) {
+    rewrite_boot(data, Some("00000000-0000-4000-8000-000000000000"));
+}
+
+fn rewrite_boot(data: &Path, boot_id: Option<&str>) {
     let path = data.join("klamm.boot");
     let Ok(text) = fs::read_to_string(&path) else { return };
-    let whole =
-        |(i, line): (usize, &str)| if i == 2 { line.split(' ').next().unwrap_or_default() } else { line }.to_owned();
-    let lines: Vec<String> = text.lines().enumerate().map(whole).collect();
+    let number = std::os::unix::fs::MetadataExt::ino(&path.metadata().expect("the file exists"));
+    let mut lines = Vec::from_iter(text.lines().map(str::to_owned));
+    if let Some(line) = lines.get_mut(2) {
+        *line = format!("{} {number}", boot_id.or(line.split(' ').next()).unwrap_or_default());
+    }
     fs::write(&path, lines.join("\n") + "\n").expect("the file can be written");
 }
 

@@ -7,9 +7,9 @@
 //! sarama before 1.45.1 leaves the max timestamp at −1. Produce corrects that, but earlier releases stored compressed batches as they came,
 //! and replicas and mirrors copy those byte for byte. Code that decides by age must therefore use a [dated](BatchView::dated) header.
 //!
-//! If all headers of an earlier release's segment are more than a minute older than its file, Klamm reads the records
-//! of its compressed batches too before it deletes or searches the segment. Among a bucket's parts without `is_dated`,
-//! a search by time also downloads those without a timestamp, and those directly before the result.
+//! If all headers of an imported segment are more than a minute older than its file, Klamm reads the records of its compressed batches too
+//! before it deletes or searches the segment. Among a bucket's parts without `is_dated`, a search by time also downloads those without a
+//! timestamp, and those directly before the result.
 
 use super::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX};
 use crate::types::{TimestampMs, TimestampType};

@@ -7,6 +7,7 @@
 //!   the caller gives that up;
 //! * the copy has all records that were acknowledged when it began, because these are in the page cache or in the journal;
 //! * the copy states where each log ends, so recovery takes no later damage for an unfinished write;
+//! * the copy has the format of the original, so the release that has written one can start with the other;
 //! * the copy has a journal only for entries whose segments are missing;
 //! * the metadata is copied last, so no partition is unknown;
 //! * an incomplete copy has neither `meta.properties` nor a metadata log, from which a broker would recreate that file.
@@ -23,8 +24,9 @@ mod transactions;
 
 use crate::directory::unreplayed::needed_journal;
 use crate::directory_files::boot::{self, BootRecord, Origin};
-use crate::directory_files::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::directory_files::properties::{FILE_NAME, MetaProperties};
 use crate::directory_files::provenance::Provenance;
+use crate::import::Import;
 use crate::layout::lock;
 use crate::layout::partition_directory;
 use crate::layout::partition_directory::CLUSTER_METADATA;
@@ -85,7 +87,7 @@ pub struct Backup {
 pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransactions) -> Result<Backup, Error> {
     let refuse = |why: &str| Error::NoBackup { from: from.into(), to: to.into(), why: why.into() };
     let meta = MetaProperties::read(&from.join(FILE_NAME))?;
-    let meta = meta.filter(|meta| meta.formatted_by == FormattedBy::Us);
+    let meta = meta.filter(|meta| !meta.is_from_kafka());
     let meta = meta.ok_or_else(|| refuse("the source is not a data directory of Klamm"))?;
     if let Some(name) = broken_link(from) {
         return Err(refuse(&format!("the directory of {name} is a link whose target is missing")));
@@ -122,7 +124,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     let was_stopped = lock::shared(from).is_ok();
     // Before the logs, into which a put-back can move them.
     let aside_bytes = copy_set_aside(&disk, from, to)?;
-    let mut copy = CopiedPartitions::new(&disk, from, to);
+    let mut copy = CopiedPartitions::new(&disk, from, to, Import::for_directory(from, Some(&meta)));
     copy.make_pass()?;
     if let Some(node) = node.filter(|node| was_running || node.is_running()) {
         judgement = catch_up(&mut copy, &node, judgement)?.ok_or_else(|| refuse(NO_PAUSE))?;
@@ -136,16 +138,15 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
         Verdict::Fits | Verdict::FitsAt(_) => None,
     };
     let journal = journal?;
-    if source.as_ref().is_ok_and(|source| *source == Provenance::PowerLoss) && was_stopped && meta.may_have_journal {
+    if source.as_ref().is_ok_and(|source| *source == Provenance::PowerLoss) && was_stopped {
         for (name, end) in journal.synced_ends(to) {
             let mut lines = copy.checkpoints.lines(&name);
             lines.synced_end = lines.synced_end.max(Some(end));
             copy.checkpoints.set(&name, lines);
         }
     }
-    // A journal without this mark shows the next start that an earlier version has changed the segments.
-    let may_have_journal = journal.write_to_backup(&disk, to)? && meta.may_have_journal;
-    if may_have_journal && was_stopped && lock::shared(from).is_err() {
+    let has_journal = journal.write_to_backup(&disk, to)?;
+    if has_journal && was_stopped && lock::shared(from).is_err() {
         return Err(refuse(
             "a broker has started meanwhile, so the journal is outdated. Delete the copy, and try again",
         ));
@@ -173,7 +174,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     system::sync_tree(to).map_err(Error::io("sync", to))?;
     disk.rename(&unfinished, &to.join(CLUSTER_METADATA)).map_err(Error::io("rename", &unfinished))?;
     let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
-    MetaProperties { may_have_journal, ..meta }.write(&disk, &to.join(FILE_NAME))?;
+    meta.write(&disk, &to.join(FILE_NAME))?;
     Ok(Backup { cluster_id, node_id, partitions, bytes, warning })
 }
 
@@ -238,17 +239,6 @@ fn broken_link(directory: &Path) -> Option<TopicPartition> {
 mod tests {
     use super::*;
     use crate::DataDirectory;
-
-    #[test]
-    fn the_backup_of_an_earlier_version_does_not_look_as_if_it_had_lost_its_checksums() {
-        use crate::directory_files::checkpoint_files::{CheckpointFiles, RECOVERY_POINTS};
-        let [data, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        DataDirectory::open(data.path(), BrokerId(1)).unwrap().format(&ClusterId::random()).unwrap();
-        [CLUSTER_METADATA, "orders-0"].iter().for_each(|name| fs::create_dir(data.path().join(name)).unwrap());
-        fs::write(data.path().join(RECOVERY_POINTS), "0\n1\norders 0 5\n").unwrap();
-        back_up(data.path(), copy.path(), SystemTime::UNIX_EPOCH, BackupTransactions::MayBeSplit).unwrap();
-        assert!(CheckpointFiles::read(copy.path()).unwrap().predates_checksums);
-    }
 
     #[test]
     fn a_backup_needs_a_directory_of_its_own_and_a_refused_one_changes_nothing() {

@@ -12,6 +12,7 @@ use crate::directory_files::checkpoint_files::{self, CheckpointFiles, Lines, Log
 use crate::directory_files::provenance::Provenance;
 use crate::epochs;
 use crate::epochs::LeaderEpochs;
+use crate::import::Import;
 use crate::layout::LastStop;
 use crate::layout::epochs_mark;
 use crate::layout::partition_directory;
@@ -43,12 +44,12 @@ pub(super) enum Topics {
 }
 
 impl<'a> CopiedPartitions<'a> {
-    pub(super) fn new(disk: &'a Disk, from: &'a Path, to: &'a Path) -> CopiedPartitions<'a> {
+    pub(super) fn new(disk: &'a Disk, from: &'a Path, to: &'a Path, import: Import) -> CopiedPartitions<'a> {
         CopiedPartitions {
             disk,
             from,
             to,
-            original_checkpoints: CheckpointCache::default(),
+            original_checkpoints: CheckpointCache { import, known: None },
             checkpoints: CheckpointFiles::default(),
             logs: BTreeMap::new(),
         }
@@ -100,7 +101,7 @@ impl<'a> CopiedPartitions<'a> {
             self.checkpoints.clear_synced_ends();
         }
         let is_complete = is_backup || !source.may_lack_records();
-        let has_current_epochs = checkpoint_files::has_current_epochs(self.from, source);
+        let has_current_epochs = self.original_checkpoints.import.has_current_epochs();
         for (name, copy) in self.logs.iter().filter(|(name, _)| !failed.contains_key(name)) {
             let lines = self.checkpoints.lines(name);
             if !has_current_epochs && lines.backup_end.is_none() {
@@ -153,7 +154,7 @@ impl<'a> CopiedPartitions<'a> {
         if now.log_starts_file == LogStartsFile::Lost {
             self.checkpoints.log_starts_file = LogStartsFile::Lost;
         }
-        self.checkpoints.predates_checksums |= now.predates_checksums;
+        self.checkpoints.has_foreign_points |= now.has_foreign_points;
         self.checkpoints.set(partition, now.lines(partition));
         Ok(())
     }
@@ -209,8 +210,8 @@ fn intact_end(directory: &Path, recovery_point: Offset) -> Result<Offset, Error>
 }
 
 /// The checkpoint files of the original directory. They are read again when one was replaced.
-#[derive(Default)]
 struct CheckpointCache {
+    import: Import,
     known: Option<(Vec<Option<FileStatus>>, CheckpointFiles)>,
 }
 
@@ -225,7 +226,7 @@ impl CheckpointCache {
         ];
         let identities: Vec<_> = names.iter().map(|name| FileStatus::at(&directory.join(name)).ok()).collect();
         if self.known.as_ref().is_none_or(|(known, _)| *known != identities) {
-            self.known = Some((identities, CheckpointFiles::read(directory)?));
+            self.known = Some((identities, self.import.checkpoints()?));
         }
         Ok(&self.known.as_ref().expect("it was just read").1)
     }

@@ -29,8 +29,6 @@ pub struct LogFiles {
     pub(crate) recovery_point: Offset,
     /// The log has not opened since a power failure or a copy, so its other files can lag behind the batches above the recovery point.
     pub(crate) may_lack_unsynced: bool,
-    /// The segments below this offset have had checksums.
-    pub(crate) checksummed_end: Offset,
     pub(crate) is_compacted: bool,
     pub(crate) is_mirrored: bool,
     pub(crate) cleaned: Option<Offset>,
@@ -148,7 +146,7 @@ impl LogFiles {
     }
 
     pub(super) fn checksums(&self, layout: &Layout) -> Result<Checksums, Error> {
-        Ok(Checksums::read(&self.directory)?.unwrap_or_else(|| Checksums::lost(&layout.bases, self.checksummed_end)))
+        Ok(Checksums::read(&self.directory)?.unwrap_or_else(|| Checksums::lost(&layout.bases, self.recovery_point)))
     }
 
     pub(super) fn scanner(&self, layout: &Layout, place: usize) -> Result<Scanner, Error> {

@@ -1,17 +1,12 @@
 //! The clean stop of a data directory.
 
-use super::{DataDirectory, PROGRESS_INTERVAL};
+use super::DataDirectory;
+use super::state::State;
 use crate::directory_files::{clean_shutdown, registration};
-use crate::parallel_reads::DESCRIPTORS_PER_THREAD;
+use crate::parallel_reads::{SYNC_ONE_BY_ONE_MAX, sync_each};
 use crate::runtime::logging::{info, warn};
-use crate::runtime::{Parallel, in_parallel};
-use crate::{Error, Log, checkpoint, system};
+use crate::{Error, Log, checkpoint};
 use std::sync::Arc;
-
-/// To close more logs than this, the whole file system is synced first. Measured with 2,000 logs: without that, each takes 6 ms.
-const SYNC_ONE_BY_ONE_MAX: usize = 8;
-/// The number of logs that are synced in parallel if that is not enough: the disk flushes its cache once for all that wait for it.
-const SYNCS_AT_ONCE: usize = 64;
 
 impl DataDirectory {
     /// Closes all logs and the directory, so that the next start needs no recovery.
@@ -51,7 +46,7 @@ impl DataDirectory {
             }
             None => self.mark_epochs_current(logs).and_then(|()| self.mark_cleanly_stopped()),
         };
-        if is_journal_removed { stopped.and(self.allow_earlier_versions()) } else { stopped }
+        if is_journal_removed { stopped.and(self.record_state(State::Stopped)) } else { stopped }
     }
 
     fn mark_cleanly_stopped(&self) -> Result<(), Error> {
@@ -67,12 +62,5 @@ impl DataDirectory {
 
 /// Runs one step of closing for each log. Even trimming a file can wait for the disk, so many logs take it together.
 fn close_each<L: Sync, T: Send>(logs: &[L], step: impl Fn(&L) -> T + Sync) -> Vec<T> {
-    let threads_max = (system::descriptor_limit() / DESCRIPTORS_PER_THREAD).clamp(1, SYNCS_AT_ONCE);
-    let threads = if logs.len() > SYNC_ONE_BY_ONE_MAX { threads_max } else { 1 };
-    in_parallel(
-        Parallel { threads, report_interval: PROGRESS_INTERVAL },
-        logs.len(),
-        |at| step(&logs[at]),
-        |done| info!(done, total = logs.len(), "closing partitions"),
-    )
+    sync_each(logs, step, |done| info!(done, total = logs.len(), "closing partitions"))
 }

@@ -25,6 +25,7 @@ pub(super) mod restore_mark;
 mod salvage;
 pub(super) mod seed;
 pub(super) mod startup_reserve;
+mod state;
 mod truncation;
 pub(crate) mod unreplayed;
 
@@ -33,13 +34,15 @@ pub use truncation::{Truncated, Truncation};
 use crate::deletions::PendingDeletions;
 use crate::directory::failed_partitions::FailedPartitions;
 use crate::directory::startup_reserve::StartupReserve;
+use crate::directory::state::State;
 use crate::directory_files::boot::{BootRecord, Origin};
 use crate::directory_files::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, LogStartsFile};
-use crate::directory_files::properties::{FormattedBy, MetaProperties};
+use crate::directory_files::properties::{FORMAT, MetaProperties};
 use crate::directory_files::provenance::{Completeness, CopyKind, Provenance};
 use crate::directory_files::registration::Registration;
 use crate::directory_files::{boot, checkpoint_files, clean_shutdown, properties, registration};
 use crate::file_system::{FileSystemSync, allocation_for};
+use crate::import::Import;
 use crate::layout::created_directories::CreatedDirectories;
 use crate::layout::epochs_mark;
 use crate::layout::partition_directory::FoundPartition;
@@ -71,8 +74,6 @@ use tokio::sync::watch;
 
 /// A file that is written and removed to check whether the disk works.
 const CHECK: &str = "klamm.check";
-/// Files of release bc0de13f.
-pub(crate) const OBSOLETE: [&str; 2] = ["klamm.loss", "klamm.summary"];
 /// The files whose times show when a process last ran.
 const LAST_WRITTEN: [&str; 3] = [clean_shutdown::FILE_NAME, HIGH_WATERMARKS, boot::FILE_NAME];
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -86,7 +87,8 @@ pub struct DataDirectory {
     _lock: lock::DirectoryLock,
     /// The directory with the metadata log, if it is another one.
     metadata_directory: Option<MetadataDirectory>,
-    /// The contents of `meta.properties`; `None` if the file is missing or damaged.
+    import: Mutex<Import>,
+    /// The contents of `meta.properties` after the import; `None` if the file is missing or damaged.
     meta: Option<MetaProperties>,
     /// Why `meta.properties` cannot be read.
     meta_damage: Option<String>,
@@ -169,10 +171,12 @@ impl DataDirectory {
         {
             return Err(Error::WrongNode { path: path.into(), found: meta.node_id, expected: node_id });
         }
-        if meta.as_ref().is_some_and(|meta| meta.formatted_by == FormattedBy::Kafka) {
+        if meta.as_ref().is_some_and(MetaProperties::is_from_kafka) {
             return Err(Error::FormattedByKafka { path: path.into() });
         }
-        let checkpoints = CheckpointFiles::read(path)?;
+        let import = Import::for_directory(&system::literal_path(path), meta.as_ref());
+        let meta = meta.map(|meta| import.converted(meta));
+        let checkpoints = import.checkpoints()?;
         if checkpoints.log_starts_file == LogStartsFile::Lost {
             let path = path.join(checkpoint_files::LOG_STARTS);
             warn!(path = %path.display(), "log start offsets are missing or damaged; taking them from the leader epochs");
@@ -210,7 +214,8 @@ impl DataDirectory {
             has_lost_writes: AtomicBool::new(false),
             last_written: last_written(path),
             has_applied_all: false,
-            has_current_epochs: checkpoint_files::has_current_epochs(path, provenance),
+            has_current_epochs: import.has_current_epochs(),
+            import: Mutex::new(import),
             has_opened_logs: AtomicBool::new(false),
             boot_id,
             failed: Mutex::new(failed.unwrap_or_default()),
@@ -234,12 +239,23 @@ impl DataDirectory {
         self.startup_reserve.lock().release(&self.path)
     }
 
-    /// Marks the directory as in use, removes the remains of deleted partitions, and replays the journal. To be called before the first
-    /// log is opened.
+    /// Repeats an attempt that fails on a full disk, as long as the startup reserve can make room.
+    fn with_startup_reserve(&self, attempt: impl Fn() -> Result<(), Error>) -> Result<(), Error> {
+        loop {
+            match attempt() {
+                Err(error) if error.is_disk_full() && self.release_startup_reserve()? => {}
+                other => return other,
+            }
+        }
+    }
+
+    /// Converts the directory if it has an earlier format, marks it as in use, removes the remains of deleted partitions, and replays the
+    /// journal. To be called before the first log is opened.
     ///
     /// # Errors
     /// A file or directory cannot be changed, or the journal is damaged.
     pub fn begin(&self) -> Result<(), Error> {
+        self.import()?;
         if self.provenance == Provenance::Moved {
             self.accept_move()?;
         }
@@ -247,12 +263,17 @@ impl DataDirectory {
             checkpoint::remove(&self.shared.disk, &self.path.join(clean_shutdown::FILE_NAME))?;
             checkpoint::sync_directory(&self.shared.disk, &self.path)?;
         }
-        for path in OBSOLETE.iter().map(|name| self.path.join(name)).filter(|path| path.is_file()) {
-            checkpoint::remove(self.disk(), &path)?;
-        }
         self.remove_leftovers()?;
         self.replay_journal()?;
-        self.begin_journal()
+        if self.was_stopped() {
+            self.record_state(State::Running)?;
+        }
+        self.journal().iter().for_each(Journal::start);
+        Ok(())
+    }
+
+    fn was_stopped(&self) -> bool {
+        self.meta.as_ref().is_some_and(|meta| meta.is_stopped)
     }
 
     /// Makes `klamm.boot` an original again. Otherwise a kill during this start would leave what looks like the copy of a running node.
@@ -352,12 +373,13 @@ impl DataDirectory {
     /// # Errors
     /// `meta.properties` cannot be written.
     pub fn format_as(&mut self, cluster_id: &ClusterId, directory_id: TopicId) -> Result<(), Error> {
+        self.import()?;
         let meta = MetaProperties {
             cluster_id: cluster_id.clone(),
             node_id: self.node_id,
             directory_id: Some(directory_id),
-            formatted_by: FormattedBy::Us,
-            may_have_journal: true,
+            format: Some(FORMAT),
+            is_stopped: false,
         };
         meta.write(&self.shared.disk, &self.path.join(properties::FILE_NAME))?;
         (self.meta, self.meta_damage) = (Some(meta), None);
@@ -369,13 +391,11 @@ impl DataDirectory {
         if self.has_lost_writes.load(Ordering::Relaxed) { Provenance::PowerLoss } else { self.provenance }
     }
 
-    /// `None` for an original. `cp data/*` leaves out the marker of a clean stop. Such a copy needs recovery, but its format version
+    /// `None` for an original. `cp data/*` leaves out the marker of a clean stop. Such a copy needs recovery, but `meta.properties`
     /// still shows the stop.
     pub fn copy_kind(&self) -> Option<CopyKind> {
-        let was_stopped = self.provenance == Provenance::Copy
-            && self.meta.as_ref().is_some_and(|meta| !meta.may_have_journal)
-            && !self.checkpoints.lock().predates_checksums;
-        if was_stopped { Some(CopyKind::Move) } else { self.provenance.copy_kind() }
+        let is_move = self.provenance == Provenance::Copy && self.was_stopped();
+        if is_move { Some(CopyKind::Move) } else { self.provenance.copy_kind() }
     }
 
     /// Whether clients may have written or read records that it lacks.

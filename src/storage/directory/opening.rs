@@ -16,7 +16,7 @@ use crate::runtime::Clock;
 use crate::runtime::logging::warn;
 use crate::segment::gaps;
 use crate::types::{Offset, TopicId, TopicPartition};
-use crate::{Error, LogReadError, checkpoint, checksums, segment};
+use crate::{Error, LogReadError, checksums, segment};
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
@@ -176,15 +176,18 @@ impl DataDirectory {
         if source == Source::EarlierProcess && !is_new {
             self.save_end_without_segments(&identity, &names)?;
         }
-        let mut checkpoints = self.checkpoints.lock().for_partition(topic_partition);
+        let (mut checkpoints, undated_end, has_foreign_points) = {
+            let files = self.checkpoints.lock();
+            (files.for_partition(topic_partition), files.lines(topic_partition).undated_end, files.has_foreign_points)
+        };
         if start.is_some() {
             (checkpoints.log_start, checkpoints.recovery_point) = (start, start);
         }
         self.check_gaps_file(&identity.directory, &names, last_stop, &mut checkpoints)?;
         let was_closed = self.failed.lock().closed.contains(topic_partition);
-        // A live copy can have a marker that is newer than the bytes before it.
+        // Another program may not have synced before its commits. A live copy can have a marker that is newer than the bytes before it.
         let are_commits_proof = self.shared.tuning.syncs_before_commits
-            && !(config.is_read_only() || checkpoints.predates_checksums || self.is_live_copy());
+            && !(config.is_read_only() || has_foreign_points || self.is_live_copy());
         let opening = Opening {
             disk: self.disk(),
             topic_partition,
@@ -199,6 +202,7 @@ impl DataDirectory {
         };
         let recovered = self.recover_files(opening, source)?;
         let log = Log::new(identity, config, clock.clone(), self.shared.clone(), self.journal.clone(), recovered);
+        log.set_undated_end(undated_end.unwrap_or(Offset::ZERO));
         restore_transactions_and_gaps(&log, checkpoints.cleaned)?;
         if is_new {
             log.sync_state.record_new_directory();
@@ -252,9 +256,6 @@ impl DataDirectory {
         last_stop: LastStop,
         checkpoints: &mut LogCheckpoints,
     ) -> Result<(), Error> {
-        if names.iter().any(|name| name == gaps::OBSOLETE_COPY) {
-            checkpoint::remove(self.disk(), &directory.join(gaps::OBSOLETE_COPY))?;
-        }
         if names.iter().any(|name| name == gaps::FILE_NAME) {
             checkpoints.mark_compacted();
             if self.provenance == Provenance::Copy && last_stop == LastStop::Lost {
@@ -326,8 +327,9 @@ fn resume_after_crash(log: &Log, source: Source, recovery_point: Option<Offset>)
 
 /// Restores the high watermark, and does what the `names` of the log's files call for.
 fn finish_opening(log: &Log, names: &[String], high_watermark: Option<Offset>) -> Result<(), Error> {
-    if log.recovery_point() > Offset::ZERO && !names.iter().any(|name| name == checksums::FILE_NAME) {
-        // An earlier version has written the log, and it may stay idle.
+    let has_file = names.iter().any(|name| name == checksums::FILE_NAME);
+    if log.recovery_point() > Offset::ZERO && (!has_file || log.has_empty_checksums()) {
+        // The log may stay idle, so that its recovery point never moves.
         match log.save_checksums(log.recovery_point()) {
             Err(error) if error.is_disk_full() => {}
             other => other?,

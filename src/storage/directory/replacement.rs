@@ -107,6 +107,7 @@ impl DataDirectory {
     /// # Errors
     /// A file cannot be read or changed.
     pub fn set_partitions_aside(&self, is_foreign: impl Fn(&FoundPartition, LeaderEpoch) -> bool) -> Result<(), Error> {
+        self.import()?;
         self.replay_journal()?;
         for found in self.partitions()? {
             if found.last_epoch()?.is_some_and(|epoch| is_foreign(&found, epoch)) {

@@ -87,10 +87,6 @@ impl DataDirectory {
             requested_start: checkpoints.log_start,
             is_end_exact: (was_closed || self.last_stop_of(name) == LastStop::Clean)
                 && checkpoints.recovery_point.is_some(),
-            checksummed_end: checkpoints
-                .recovery_point
-                .filter(|_| !checkpoints.predates_checksums)
-                .unwrap_or(Offset::ZERO),
             recovery_point: checkpoints.recovery_point.unwrap_or(Offset::ZERO),
             may_lack_unsynced: !was_closed && self.last_stop_of(name) == LastStop::Lost,
             known_end: checkpoints

@@ -11,7 +11,7 @@
 //! |---|---|
 //! | 1 | version, 0 |
 //! | 2 | number of lines that follow |
-//! | 3 | the boot id from `/proc/sys/kernel/random/boot_id` and the inode number, which earlier versions omit; or `backup`, its time, and its [`BackupStamp`] or `null`. Earlier versions omit that |
+//! | 3 | the boot id from `/proc/sys/kernel/random/boot_id` and the inode number; or `backup`, its time, and, if it has `klamm.backup-ends`, its [`BackupStamp`] or `null` |
 //! | 4– | `topic partition stop` for each partition that could not be opened; `stop` is `killed` or `lost` |
 //!
 //! In a plain copy without `.kafka_cleanshutdown`, a log that does not match its recovery point is checked from its start, unless it is
@@ -39,8 +39,6 @@ const BACKUP: &str = "backup";
 /// Where the directory was last written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// Probably here: an earlier version wrote the file.
-    Unknown,
     /// Here.
     Here,
     /// Elsewhere: the directory is a copy.
@@ -52,7 +50,7 @@ pub(crate) enum Origin {
 /// What a backup states about itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BackupFormat {
-    /// An earlier version or `klamm restore` has made it.
+    /// It does not state where its logs end, like the result of `klamm restore`.
     Plain,
     /// It has `klamm.backup-ends`.
     WithEnds(Option<BackupStamp>),
@@ -81,7 +79,7 @@ impl BootRecord {
         let mut lines = lines.into_iter();
         let Some(first) = lines.next() else { return Ok(None) };
         let (boot_id, origin) = match first.split_once(' ') {
-            None => (first, Origin::Unknown),
+            None => return Ok(None),
             Some((BACKUP, rest)) => {
                 let (time, stamp) = rest.split_once(' ').unwrap_or((rest, ""));
                 let format = serde_json::from_str(stamp).map_or(BackupFormat::Plain, BackupFormat::WithEnds);
@@ -120,19 +118,13 @@ impl BootRecord {
         Ok(())
     }
 
-    /// Whether the end of a log in the backup still holds. An earlier version that starts from it leaves the line.
-    pub(crate) fn keeps_backup_end(&self, name: &TopicPartition) -> bool {
-        let has_started = uuid::Uuid::try_parse(&self.boot_id).is_ok();
-        !has_started || self.failed.contains_key(name)
-    }
-
     pub(crate) fn stamp(&self) -> Option<BackupStamp> {
         if let Origin::Backup(_, BackupFormat::WithEnds(stamp)) = self.origin { stamp } else { None }
     }
 
     /// Whether the logs were last written here and during this boot, so that the page cache has all that was written.
     pub(crate) fn is_from_boot(&self, boot_id: Option<&str>) -> bool {
-        matches!(self.origin, Origin::Here | Origin::Unknown) && Some(&*self.boot_id) == boot_id
+        self.origin == Origin::Here && Some(&*self.boot_id) == boot_id
     }
 
     /// Whether the directory was copied during the boot of its last broker. Its segments are then from the page cache, and its journal
@@ -145,7 +137,7 @@ impl BootRecord {
     pub(crate) fn log_origin(&self, directory: &Path) {
         let path = directory.display();
         match &self.origin {
-            Origin::Unknown | Origin::Here => {}
+            Origin::Here => {}
             Origin::Copied => info!(%path, "data directory is a copy; recovering it"),
             Origin::Backup(time, _) => info!(%path, %time, "data directory is a backup; recovering it"),
         }
@@ -159,7 +151,7 @@ impl BootRecord {
                 Origin::Backup(time, BackupFormat::WithEnds(stamp)) => {
                     format!("{time} {}", serde_json::to_string(stamp)?)
                 }
-                Origin::Unknown | Origin::Here | Origin::Copied => original::identity(&FileStatus::of(file)?),
+                Origin::Here | Origin::Copied => original::identity(&FileStatus::of(file)?),
             };
             let mut lines = vec![format!("{} {origin}", self.boot_id)];
             for (TopicPartition { topic, partition }, stop) in &self.failed {
@@ -206,14 +198,16 @@ mod tests {
         let text = fs::read_to_string(&path).unwrap();
         let number = std::os::unix::fs::MetadataExt::ino(&path.metadata().unwrap());
         assert_eq!(text, format!("0\n3\n{} {number}\norders 3 killed\norders 4 lost\n", written.boot_id));
-        for other in ["", "1\n1\nid\n", "0\n0\n", "0\n2\nid\norders 3 else\n", "0\n2\nid\norders x lost\n"] {
+        for other in
+            ["", "1\n1\nid\n", "0\n0\n", "0\n1\nid\n", "0\n2\nid 1\norders 3 else\n", "0\n2\nid 1\norders x lost\n"]
+        {
             fs::write(&path, other).unwrap();
             assert_eq!(BootRecord::read(&path).unwrap(), None, "{other:?}");
         }
     }
 
     #[test]
-    fn a_copy_is_detected_and_a_file_of_an_earlier_version_counts_as_the_original() {
+    fn a_copy_and_a_backup_are_not_from_this_boot() {
         let directory = tempfile::tempdir().unwrap();
         let (path, copy) = (directory.path().join(FILE_NAME), directory.path().join("copy"));
         let is_here = |path: &Path| BootRecord::read(path).unwrap().unwrap().is_from_boot(boot_id().as_deref());
@@ -222,8 +216,6 @@ mod tests {
         written.write(&Disk::system(), &path).unwrap();
         fs::copy(&path, &copy).unwrap();
         assert_eq!((is_here(&path), is_here(&copy)), (true, false));
-        fs::write(&copy, format!("0\n1\n{}\n", written.boot_id)).unwrap();
-        assert!(is_here(&copy));
         let backup = BootRecord::for_backup("2026-12-19T22:00:00Z".into(), None, failed);
         backup.write(&Disk::system(), &path).unwrap();
         assert_eq!(BootRecord::read(&path).unwrap(), Some(backup));

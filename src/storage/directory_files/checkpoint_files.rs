@@ -8,11 +8,10 @@
 //!
 //! Source: Kafka's `LogManager.checkpointLogRecoveryOffsets`.
 
-use super::boot::{self, BACKUP_ENDS, BootRecord};
-use super::provenance::Provenance;
+use super::boot::BACKUP_ENDS;
 use crate::checkpoint::{Offsets, Protection};
-use crate::layout::epochs_mark;
 use crate::log::Log;
+use crate::log::age::ALL_UNDATED;
 use crate::recovery::LogCheckpoints;
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
@@ -26,6 +25,7 @@ pub(crate) const LOG_STARTS: &str = "log-start-offset-checkpoint";
 pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 pub(crate) const CLEANED: &str = "cleaner-offset-checkpoint";
 pub(crate) const SYNCED_ENDS: &str = "klamm.durable";
+pub(crate) const UNDATED_ENDS: &str = "klamm.undated";
 const UNCONFIRMED: &str = "klamm.unconfirmed";
 
 /// The offset of one partition in each file; `None` if it has no line there.
@@ -42,6 +42,8 @@ pub(crate) struct Lines {
     pub(crate) backup_end: Option<Offset>,
     /// The end of the synced records, if that is above the recovery point. Below it, a hole is not the work of a power failure.
     pub(crate) synced_end: Option<Offset>,
+    /// For an imported log: the segments that begin below this offset may have [wrong time indexes](crate::log::age).
+    pub(crate) undated_end: Option<Offset>,
 }
 
 struct File {
@@ -51,16 +53,16 @@ struct File {
 }
 
 /// In the order in which they are written.
-const FILES: [File; 7] = [
+const FILES: [File; 8] = [
     File { name: RECOVERY_POINTS, field: |lines| &mut lines.recovery_point, protection: Protection::Checksum },
-    // Earlier versions expect a directory for each line. A wrong one changes no record: a single broker commits its whole log, and a
-    // log that ends below it stays offline.
+    // A wrong line changes no record: a single broker commits its whole log, and a log that ends below it stays offline.
     File { name: HIGH_WATERMARKS, field: |lines| &mut lines.high_watermark, protection: Protection::None },
     File { name: LOG_STARTS, field: |lines| &mut lines.log_start, protection: Protection::Checksum },
     File { name: CLEANED, field: |lines| &mut lines.cleaned, protection: Protection::Checksum },
     File { name: UNCONFIRMED, field: |lines| &mut lines.unconfirmed, protection: Protection::Checksum },
     File { name: BACKUP_ENDS, field: |lines| &mut lines.backup_end, protection: Protection::Checksum },
     File { name: SYNCED_ENDS, field: |lines| &mut lines.synced_end, protection: Protection::Checksum },
+    File { name: UNDATED_ENDS, field: |lines| &mut lines.undated_end, protection: Protection::Checksum },
 ];
 
 impl File {
@@ -89,6 +91,7 @@ impl Lines {
             unconfirmed: log.unconfirmed_end(),
             backup_end: None,
             synced_end: Some(log.synced()).filter(|synced| log.has_journal() && *synced > recovery_point),
+            undated_end: log.undated_end(),
         }
     }
 
@@ -121,59 +124,54 @@ pub(crate) struct CheckpointFiles {
     pub(crate) log_starts_file: LogStartsFile,
     /// A file has no checksum yet, or is damaged, so all of them are written at the next checkpoint.
     is_outdated: bool,
-    /// This process has found the recovery points of an earlier version or of Kafka.
-    pub(crate) predates_checksums: bool,
+    /// The recovery points had no checksum when they were read, so another program has last written the logs, or a person that file.
+    pub(crate) has_foreign_points: bool,
     /// The logs that were removed. The next change drops their lines, so that creating many of them again takes one write.
     pub(crate) removed: HashSet<TopicPartition>,
 }
 
 impl CheckpointFiles {
-    pub(crate) fn read(directory: &Path) -> Result<CheckpointFiles, Error> {
+    /// Reads all files but the `skipped` ones.
+    pub(crate) fn read(directory: &Path, skipped: &[&str]) -> Result<CheckpointFiles, Error> {
         let mut files = CheckpointFiles::default();
-        for file in &FILES {
+        for file in FILES.iter().filter(|file| !skipped.contains(&file.name)) {
             let path = directory.join(file.name);
-            if !path.metadata().is_ok_and(|metadata| metadata.len() > 0) {
-                continue;
-            }
-            let Some(found) = read_unless_damaged(&path)? else {
-                files.is_outdated = true;
-                if file.name == LOG_STARTS {
-                    files.log_starts_file = LogStartsFile::Lost;
+            if path.metadata().is_ok_and(|metadata| metadata.len() > 0) {
+                match read_unless_damaged(&path)? {
+                    Some(found) => files.add(file, found),
+                    None => files.add_damaged(file),
                 }
-                continue;
-            };
-            files.is_outdated |= !found.0.is_empty() && found.1 != file.protection;
-            files.add(file, found, directory)?;
+            }
         }
         files.is_outdated |= files.log_starts_file == LogStartsFile::Lost;
         Ok(files)
     }
 
     /// Takes over the lines of a file that was read.
-    fn add(&mut self, file: &File, found: (Offsets, Protection), directory: &Path) -> Result<(), Error> {
-        let is_old = predates_checksums(&found);
-        let (mut offsets, protection) = found;
+    fn add(&mut self, file: &File, found: (Offsets, Protection)) {
+        let (offsets, protection) = &found;
+        self.is_outdated |= !offsets.is_empty() && (*protection != file.protection || file.name == BACKUP_ENDS);
         match file.name {
             RECOVERY_POINTS => {
-                (self.has_recovery_points, self.predates_checksums) = (true, is_old);
-                if protection == Protection::Checksum {
+                (self.has_recovery_points, self.has_foreign_points) = (true, lacks_checksum(&found));
+                if *protection == Protection::Checksum {
                     // Until it is found.
                     self.log_starts_file = LogStartsFile::Lost;
                 }
             }
             LOG_STARTS => self.log_starts_file = LogStartsFile::Written,
-            BACKUP_ENDS if !offsets.is_empty() => {
-                self.is_outdated = true;
-                if let Some(boot) = BootRecord::read(&directory.join(boot::FILE_NAME))? {
-                    offsets.retain(|name, _| boot.keeps_backup_end(name));
-                }
-            }
-            // An earlier version leaves the lines of logs that it truncates.
-            SYNCED_ENDS if self.predates_checksums => offsets.clear(),
             _ => {}
         }
         offsets.iter().for_each(|(name, offset)| _ = self.set_line(file, name, Some(*offset)));
-        Ok(())
+    }
+
+    fn add_damaged(&mut self, file: &File) {
+        self.is_outdated = true;
+        match file.name {
+            LOG_STARTS => self.log_starts_file = LogStartsFile::Lost,
+            UNDATED_ENDS => self.partitions.values_mut().for_each(|lines| lines.undated_end = Some(ALL_UNDATED)),
+            _ => {}
+        }
     }
 
     /// Whether it is enough to write the lines that change.
@@ -220,9 +218,9 @@ impl CheckpointFiles {
         Ok(())
     }
 
-    /// Writes the files of a backup. If its logs have no checksums yet, its recovery points get none either.
+    /// Writes the files of a backup. Recovery points without a checksum stay so.
     pub(crate) fn write_copy(mut self, disk: &Disk, directory: &Path) -> Result<(), Error> {
-        if self.predates_checksums && std::mem::take(&mut self.has_recovery_points) {
+        if self.has_foreign_points && std::mem::take(&mut self.has_recovery_points) {
             self.write(disk, directory, &File { protection: Protection::None, ..*File::named(RECOVERY_POINTS) })?;
         }
         self.write(disk, directory, File::named(BACKUP_ENDS))?;
@@ -242,7 +240,6 @@ impl CheckpointFiles {
         LogCheckpoints {
             recovery_point: self.has_recovery_points.then(|| recovery_point.unwrap_or(Offset::ZERO)),
             log_start,
-            predates_checksums: self.predates_checksums,
             lacks_log_start: self.log_starts_file == LogStartsFile::Lost,
             high_watermark,
             cleaned,
@@ -374,8 +371,8 @@ impl CheckpointFiles {
     }
 }
 
-/// Whether an earlier version or Kafka has written these recovery points.
-pub(crate) fn predates_checksums((points, protection): &(Offsets, Protection)) -> bool {
+/// Whether Klamm would have written a checksum that this file does not have.
+pub(crate) fn lacks_checksum((points, protection): &(Offsets, Protection)) -> bool {
     *protection == Protection::None && !points.is_empty()
 }
 
@@ -388,13 +385,4 @@ fn read_unless_damaged(path: &Path) -> Result<Option<(Offsets, Protection)>, Err
         }
         other => other.map(Some),
     }
-}
-
-/// Whether [`epochs_mark`] holds for a data directory. After a power failure, 0.3.0 may have its epochs from before a deletion: it did not
-/// sync them, and wrote no checksums. A plain copy has such epochs only if a segment vanished between the listing and its copy.
-pub(crate) fn has_current_epochs(directory: &Path, provenance: Provenance) -> bool {
-    let is_earlier_version =
-        || checkpoint::read_offsets(&directory.join(RECOVERY_POINTS)).is_ok_and(|found| predates_checksums(&found));
-    epochs_mark::exists(directory)
-        && !(matches!(provenance, Provenance::PowerLoss | Provenance::Copy) && is_earlier_version())
 }

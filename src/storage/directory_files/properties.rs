@@ -1,8 +1,8 @@
 //! `meta.properties`: the node and the cluster that a data directory belongs to.
 //!
-//! Invariants: the file is written durably before anything else in the directory is used. It is rewritten only when the directory is
-//! adopted from Apache Kafka or released to it, and when a journal begins or ends.
-//! Source: Kafka's `MetaProperties`, version 1. Only Klamm writes the line `klamm.format.version`; Kafka ignores it.
+//! Invariants: the file is written durably before anything else in the directory is used. Only its lines that begin with `klamm.` change
+//! later: at a start and a stop, and when the directory is adopted from Apache Kafka or released to it.
+//! Source: Kafka's `MetaProperties`, version 1. Kafka ignores those lines.
 
 use crate::runtime::Disk;
 use crate::types::{BrokerId, ClusterId, TopicId};
@@ -12,29 +12,26 @@ use std::path::Path;
 /// The name of the file.
 pub(crate) const FILE_NAME: &str = "meta.properties";
 const KAFKA_VERSION: i64 = 1;
-const FORMAT_VERSION: i64 = 1;
-/// Keeps out the versions that would ignore a journal, and lose its records.
-const FORMAT_VERSION_WITH_JOURNAL: i64 = 2;
+/// The format of the data directories that this release writes.
+pub(crate) const FORMAT: i64 = 3;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MetaProperties {
     pub(crate) cluster_id: ClusterId,
     pub(crate) node_id: BrokerId,
     pub(crate) directory_id: Option<TopicId>,
-    pub(crate) formatted_by: FormattedBy,
-    pub(crate) may_have_journal: bool,
-}
-
-/// Which software formatted the directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FormattedBy {
-    /// Klamm: the file has a line `klamm.format.version`.
-    Us,
-    /// Apache Kafka, or other software that writes its files.
-    Kafka,
+    /// `klamm.format.version`; `None` if the directory belongs to Apache Kafka. Only [`import`](crate::import) compares it.
+    pub(crate) format: Option<i64>,
+    /// `klamm.stopped`: no broker has used the directory since its last stop. Unlike the marker of a clean stop, `cp data/*` copies this.
+    pub(crate) is_stopped: bool,
 }
 
 impl MetaProperties {
+    /// Whether Apache Kafka has formatted the directory, or other software that writes its files.
+    pub(crate) fn is_from_kafka(&self) -> bool {
+        self.format.is_none()
+    }
+
     /// Reads the file; `None` if it does not exist.
     pub(crate) fn read(path: &Path) -> Result<Option<MetaProperties>, Error> {
         let Some(text) = checkpoint::read_text(path)? else { return Ok(None) };
@@ -47,7 +44,7 @@ impl MetaProperties {
             .collect();
         let value = |key: &str| lines.iter().find(|(k, _)| *k == key).map(|(_, v)| v.as_str());
         let number = |key: &str| value(key).map(str::parse::<i64>).transpose();
-        for (key, known) in [("version", KAFKA_VERSION), ("klamm.format.version", FORMAT_VERSION_WITH_JOURNAL)] {
+        for (key, known) in [("version", KAFKA_VERSION), ("klamm.format.version", FORMAT)] {
             let found = number(key).map_err(|_| corrupt(&format!("{key} is not a number")))?;
             match found {
                 Some(found) if found > known => {
@@ -65,21 +62,17 @@ impl MetaProperties {
             cluster_id: ClusterId(value("cluster.id").ok_or_else(|| corrupt("no cluster.id"))?.into()),
             node_id: BrokerId(node_id.ok_or_else(|| corrupt("no node.id"))?),
             directory_id: value("directory.id").and_then(|id| id.parse().ok()),
-            may_have_journal: number("klamm.format.version") == Ok(Some(FORMAT_VERSION_WITH_JOURNAL)),
-            formatted_by: match value("klamm.format.version") {
-                Some(_) => FormattedBy::Us,
-                None => FormattedBy::Kafka,
-            },
+            format: number("klamm.format.version").ok().flatten(),
+            is_stopped: value("klamm.stopped") == Some("true"),
         }))
     }
 
     /// Writes the file durably.
     pub(crate) fn write(&self, disk: &Disk, path: &Path) -> Result<(), Error> {
-        let mut text = match self.formatted_by {
-            FormattedBy::Us if self.may_have_journal => format!("klamm.format.version={FORMAT_VERSION_WITH_JOURNAL}\n"),
-            FormattedBy::Us => format!("klamm.format.version={FORMAT_VERSION}\n"),
-            FormattedBy::Kafka => String::new(),
-        };
+        let mut text = self.format.map(|format| format!("klamm.format.version={format}\n")).unwrap_or_default();
+        if self.is_stopped {
+            text += "klamm.stopped=true\n";
+        }
         text += &format!("version={KAFKA_VERSION}\n");
         text += &format!("cluster.id={}\nnode.id={}\n", self.cluster_id, self.node_id);
         if let Some(id) = self.directory_id {
@@ -107,7 +100,7 @@ mod tests {
                     directory.id=q1Sh-9_ISia_zwGINzRvyQ\nnode.id=3\nversion=1\n";
         let found = read(text).unwrap().unwrap();
         assert_eq!((&*found.cluster_id.0, found.node_id), ("4L6g3nShT-eMCtK--X86sw", BrokerId(3)));
-        assert_eq!(found.formatted_by, FormattedBy::Kafka);
+        assert!(found.is_from_kafka());
         assert_eq!(found.directory_id.unwrap().to_string(), "q1Sh-9_ISia_zwGINzRvyQ");
     }
 
@@ -116,13 +109,13 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(FILE_NAME);
         assert_eq!(MetaProperties::read(&path).unwrap(), None);
-        for formatted_by in [FormattedBy::Us, FormattedBy::Kafka] {
+        for (format, is_stopped) in [(Some(FORMAT), true), (Some(FORMAT), false), (None, false)] {
             let written = MetaProperties {
                 cluster_id: ClusterId::random(),
                 node_id: BrokerId(1),
                 directory_id: Some(TopicId::random()),
-                formatted_by,
-                may_have_journal: formatted_by == FormattedBy::Us,
+                format,
+                is_stopped,
             };
             written.write(&Disk::system(), &path).unwrap();
             assert_eq!(MetaProperties::read(&path).unwrap(), Some(written));
@@ -132,7 +125,7 @@ mod tests {
     #[test]
     fn a_newer_version_and_missing_lines_are_refused() {
         for newer in
-            ["version=2\ncluster.id=a\nnode.id=1\n", "klamm.format.version=3\nversion=1\ncluster.id=a\nnode.id=1\n"]
+            ["version=2\ncluster.id=a\nnode.id=1\n", "klamm.format.version=4\nversion=1\ncluster.id=a\nnode.id=1\n"]
         {
             assert!(matches!(read(newer), Err(Error::NewerFormat { .. })), "{newer}");
         }

@@ -85,9 +85,9 @@ impl Provenance {
             (Some(Origin::Backup(..)), false) => Provenance::Backup,
             (Some(Origin::Copied), true) => Provenance::Moved,
             (Some(Origin::Copied), false) => Provenance::Copy,
-            (Some(Origin::Here | Origin::Unknown) | None, true) => Provenance::Clean,
+            (Some(Origin::Here) | None, true) => Provenance::Clean,
             (_, false) if boot.is_some_and(|boot| boot.is_from_boot(boot_id)) => Provenance::Killed,
-            (Some(Origin::Here | Origin::Unknown) | None, false) => Provenance::PowerLoss,
+            (Some(Origin::Here) | None, false) => Provenance::PowerLoss,
         }
     }
 
@@ -133,7 +133,6 @@ mod tests {
     fn each_row_of_the_table_holds() {
         for (boot, expected) in [
             (Some(("this", Origin::Here)), [Clean, Killed]),
-            (Some(("this", Origin::Unknown)), [Clean, Killed]),
             (Some(("other", Origin::Here)), [Clean, PowerLoss]),
             (None, [Clean, PowerLoss]),
             (Some(("this", Origin::Copied)), [Moved, Copy]),

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | 1 | version, 0 |
 //! | 2 | number of lines that follow |
-//! | 3 | the incarnation id of the process, and the inode number. Earlier versions add a time, which is ignored |
+//! | 3 | the incarnation id of the process, and the inode number. Further words are ignored |
 //! | 4– | a topic id |
 //!
 //! The proof can fail without a loss: after a kill within about a second of the removal of a partition, after a second
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_of_an_earlier_version_is_ignored() {
+    fn further_words_in_the_first_line_are_ignored() {
         let root = tempfile::tempdir().unwrap();
         let (path, (_, written)) = (root.path().join(FILE_NAME), register(root.path()));
         let mut lines = checkpoint::read_lines(&path).unwrap();

@@ -2,7 +2,7 @@
 //!
 //! Before old segments are deleted, `leader-epoch-checkpoint` and its copy are trimmed and synced.
 //!
-//! Apache Kafka and earlier versions can leave older epochs, which the first start removes. Without the file, recovery checks nothing,
+//! An imported log can have older epochs, which the first start removes. Without the file, recovery checks nothing,
 //! so it needs no sync.
 //!
 //! A refused log gets such a file in its own directory, and stays refused whatever happens to the other logs.

@@ -1,8 +1,8 @@
 //! The lock on a data directory: one process may change it, or any number may read it.
 //!
-//! This is an open file description lock (`F_OFD_SETLK`). It conflicts with the POSIX locks of Kafka and of earlier Klamm versions, which
-//! used `flock` as well, and with other brokers in the same process. A second kind of lock on the same file would conflict with the first
-//! on NFS, where `flock` locks all bytes as the other kinds do. Source: Kafka's `FileLock`; fcntl_locking(2); flock(2), on NFS.
+//! This is an open file description lock (`F_OFD_SETLK`). It conflicts with the POSIX locks of Kafka, and with other brokers in the same
+//! process. A second kind of lock on the same file would conflict with the first on NFS, where `flock` locks all bytes as the other kinds
+//! do. Source: Kafka's `FileLock`; fcntl_locking(2); flock(2), on NFS.
 
 use crate::Error;
 use crate::system::{FileLock, lock_file, unlock_file};

@@ -2,35 +2,27 @@
 //!
 //! Invariants:
 //! * a segment is deleted by age only after its batches have confirmed that age. A time index is no evidence: it may be damaged;
-//! * everything else uses a time index only if it was built from [dated](crate::record::BatchView::dated) batches. Earlier releases indexed
-//!   the headers as they were, so their segments are read first;
-//! * the file `klamm.dated` only saves work. It has the offset from which on all time indexes were built from dated batches. If it is
-//!   missing or damaged, more segments are read.
+//! * everything else uses a time index only if it was built from [dated](crate::record::BatchView::dated) batches. That is unknown for the
+//!   segments of an [imported](crate::import) log, so they are read first. `klamm.undated` lists them until they have proved correct.
 
+use crate::Error;
 use crate::log::Log;
 use crate::log::segment_limits::milliseconds;
-use crate::runtime::logging::debug;
 use crate::segment::age::Inherited;
 use crate::segment::{self, Segment};
-use crate::types::{Offset, TimestampMs, TopicPartition};
-use crate::{Error, checkpoint};
-use parking_lot::Mutex;
+use crate::types::{Offset, TimestampMs};
 use std::fs::File;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-pub(crate) const FILE_NAME: &str = "klamm.dated";
-/// A smaller log gets no file: reading it once after each start costs little.
-const SAVED_BYTES_MIN: u64 = 16 << 20;
-
-/// The offset in `klamm.dated`, once the file was read.
-#[derive(Debug, Default)]
-pub(super) struct DatedFrom(Mutex<Option<Offset>>);
+/// The [undated end](Log::undated_end) of a log if none of its time indexes is known to be correct.
+pub(crate) const ALL_UNDATED: Offset = Offset(1 << 62);
 
 impl Log {
     /// The largest timestamp of a segment, and the last offset of its batch. Blocks on the disk, but only in the first call.
     pub(crate) fn largest_of(&self, segment: &Segment) -> Result<(TimestampMs, Offset), Error> {
-        if !segment.age.is_confirmed() && segment.base_offset < self.dated_from() {
+        if !segment.age.is_confirmed() && self.is_undated(segment) {
             self.confirm_age(segment)?;
         }
         self.largest_known(segment)
@@ -65,30 +57,26 @@ impl Log {
             };
             let file: Arc<File> = file.map_err(Error::io("open", &path))?;
             let end = segment.age.inherited_bytes().min(segment.end());
-            let is_unchecked = segment.base_offset < self.dated_from();
+            let is_unchecked = self.is_undated(segment);
             let modified = file.metadata().and_then(|found| found.modified()).map_err(Error::io("inspect", &path))?;
             Ok(Inherited::read(&file, segment.base_offset, end, is_unchecked.then(|| timestamp(modified))))
         })
     }
 
-    /// Updates `klamm.dated`, so that searches after the next start need not read the segments that are known to be indexed correctly.
-    pub(super) fn save_dated_from(&self) {
-        if self.size_bytes() < SAVED_BYTES_MIN {
-            return;
-        }
-        let saved = self.dated_from();
-        let segments = self.segments.load_full();
-        let correct =
-            segments.iter().rev().take_while(|one| one.base_offset >= saved || one.age.was_indexed_correctly());
-        let Some(from) = correct.last().map(|oldest| oldest.base_offset).filter(|from| *from < saved) else { return };
-        let path = self.directory().join(FILE_NAME);
-        match checkpoint::replace_unsynced(&self.shared.disk, &path, encode(from).as_bytes()) {
-            Ok(()) => *self.dated_from.0.lock() = Some(from),
-            Err(error) => {
-                let TopicPartition { topic, partition } = &self.topic_partition;
-                debug!(%topic, %partition, %error, "could not record which time indexes are correct");
-            }
-        }
+    /// The segments that begin below this offset may have wrong time indexes; `None` if there are none.
+    pub(crate) fn undated_end(&self) -> Option<Offset> {
+        let segments = self.segments.load();
+        let undated = segments.iter().take_while(|segment| self.is_undated(segment));
+        undated.filter(|segment| !segment.age.was_indexed_correctly()).last().map(|last| last.base_offset.plus(1))
+    }
+
+    /// To be called when the log opens.
+    pub(crate) fn set_undated_end(&self, end: Offset) {
+        self.undated_end.store(end.0, Ordering::Relaxed);
+    }
+
+    fn is_undated(&self, segment: &Segment) -> bool {
+        segment.base_offset.0 < self.undated_end.load(Ordering::Relaxed)
     }
 
     /// The largest timestamp by the batches as far as they are known, and otherwise by the time index.
@@ -104,26 +92,8 @@ impl Log {
         let own = segment.age.at_close().unwrap_or(indexed);
         Ok(inherited.map(|known| known.largest).filter(|largest| largest.0 >= own.0).unwrap_or(own))
     }
-
-    fn dated_from(&self) -> Offset {
-        let known = *self.dated_from.0.lock();
-        known.unwrap_or_else(|| {
-            let contents = checkpoint::read_or_empty(&self.directory().join(FILE_NAME)).unwrap_or_default();
-            *self.dated_from.0.lock().get_or_insert(decode(&contents).unwrap_or(Offset(i64::MAX)))
-        })
-    }
 }
 
 fn timestamp(time: SystemTime) -> TimestampMs {
     TimestampMs(milliseconds(time.duration_since(UNIX_EPOCH).unwrap_or_default()))
-}
-
-fn encode(from: Offset) -> String {
-    format!("{from} {:08x}\n", crc32c::crc32c(from.to_string().as_bytes()))
-}
-
-fn decode(contents: &[u8]) -> Option<Offset> {
-    let text = str::from_utf8(contents).ok()?;
-    let from = Offset(text.split_once(' ')?.0.parse().ok()?);
-    (encode(from) == text).then_some(from)
 }

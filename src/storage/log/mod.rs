@@ -103,7 +103,8 @@ pub struct Log {
     cleaned: AtomicI64,
     /// The base offset of the last segment that was reported for a timestamp in the future, which stops retention by time.
     pub(super) future_segment: AtomicI64,
-    dated_from: age::DatedFrom,
+    /// The [undated end](Log::undated_end) when the log was opened.
+    undated_end: AtomicI64,
     pub(super) requested_start: AtomicI64,
     /// The offset in the file of [`tiered`].
     tiered_start: AtomicI64,
@@ -220,7 +221,7 @@ impl Log {
             failed: AtomicBool::new(false),
             cleaned: AtomicI64::new(NEVER_CLEANED),
             future_segment: AtomicI64::new(-1),
-            dated_from: age::DatedFrom::default(),
+            undated_end: AtomicI64::new(0),
             requested_start: AtomicI64::new(recovered.requested_start.0),
             saved_log_start: AtomicI64::new(recovered.requested_start.0),
             tiered_start: AtomicI64::new(recovered.tiered_start.0),

@@ -80,7 +80,6 @@ impl Log {
             // A segment that cannot be read does not hold up the other reasons for a deletion.
             count += self.delete_confirmed(now, cleanable)?;
             if confirmed? < CONFIRMED_BYTES_MAX {
-                self.save_dated_from();
                 return Ok(count);
             }
         }

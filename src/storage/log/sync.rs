@@ -252,6 +252,11 @@ impl Log {
         self.extend_checksums()
     }
 
+    /// Whether `klamm.checksums` covers nothing, as in a log that was just imported.
+    pub(crate) fn has_empty_checksums(&self) -> bool {
+        self.saved_checksums.load(Ordering::Relaxed) == Checksums::default().fingerprint()
+    }
+
     /// Writes `klamm.checksums` if it has changed, with the leader epochs below `end`. Needs the lock of syncs, or a closed log.
     pub(crate) fn save_checksums(&self, end: Offset) -> Result<(), Error> {
         let checksums = Checksums::for_log(&self.segments.load(), self.epochs.read().entries(), end);

@@ -29,17 +29,11 @@ pub(crate) const NOT_TIERED: Offset = Offset(i64::MAX);
 /// Reads the file; `None` if it is damaged.
 pub(crate) fn read_start(directory: &Path) -> Result<Option<Offset>, Error> {
     let contents = checkpoint::read_or_empty(&directory.join(TIERED))?;
-    let start = intact(&contents).and_then(|text| text.lines().next()?.parse().ok());
+    let start = checkpoint::without_checksum(&contents).and_then(|text| text.lines().next()?.parse().ok());
     if start.is_none() {
         warn!(path = %directory.join(TIERED).display(), "ignoring a damaged log start; taking it from the leader epochs");
     }
     Ok(start.map(Offset))
-}
-
-/// The lines of the file, unless it is damaged. Earlier versions wrote them without a checksum, whose line has the only space.
-fn intact(contents: &[u8]) -> Option<&str> {
-    let is_old = |text: &&str| text.ends_with('\n') && !text.contains(' ');
-    checkpoint::without_checksum(contents).or_else(|| str::from_utf8(contents).ok().filter(is_old))
 }
 
 pub(crate) fn write_start(disk: &Disk, directory: &Path, start: Offset, last: Option<BatchInfo>) -> Result<(), Error> {
@@ -230,8 +224,10 @@ impl Log {
     /// The header of the last offloaded batch, or of one near it; `None` if that is unknown. Blocks on the disk.
     pub fn offloaded_batch(&self) -> Option<BatchInfo> {
         let text = self.has_offloaded().then(|| std::fs::read_to_string(self.directory().join(TIERED)).ok())??;
-        let batch =
-            BatchInfo::parse_header(&BASE64_STANDARD.decode(intact(text.as_bytes())?.lines().nth(1)?).ok()?).ok()?;
+        let batch = BatchInfo::parse_header(
+            &BASE64_STANDARD.decode(checkpoint::without_checksum(text.as_bytes())?.lines().nth(1)?).ok()?,
+        )
+        .ok()?;
         (batch.next_offset() > self.log_start()).then_some(batch)
     }
 

@@ -9,7 +9,8 @@
 //! Source: Kafka's `MetaProperties`, `ProducerStateManager`, `Snapshots`.
 
 use crate::directory_files::clean_shutdown;
-use crate::directory_files::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::directory_files::properties::{FILE_NAME, MetaProperties};
+use crate::import::ADOPTED_FORMAT;
 use crate::layout::lock;
 use crate::layout::partition_directory;
 use crate::layout::partition_directory::{CLUSTER_METADATA, FoundPartition};
@@ -42,7 +43,7 @@ impl KafkaDirectory {
         let cannot_adopt = |why: &str| Error::CannotAdopt { path: path.into(), why: why.into() };
         let meta = MetaProperties::read(&path.join(FILE_NAME))?;
         let meta = meta.ok_or_else(|| cannot_adopt("it has no meta.properties"))?;
-        if meta.formatted_by == FormattedBy::Us {
+        if !meta.is_from_kafka() {
             return Err(cannot_adopt("it already belongs to Klamm"));
         }
         // A node that is only a controller writes no marker, and has nothing to recover.
@@ -191,7 +192,7 @@ impl KafkaDirectory {
     /// # Errors
     /// `meta.properties` cannot be written.
     pub fn take_over_as_it_is(self) -> Result<(), Error> {
-        let meta = MetaProperties { formatted_by: FormattedBy::Us, ..self.meta };
+        let meta = MetaProperties { format: Some(ADOPTED_FORMAT), ..self.meta };
         meta.write(&self.disk, &self.path.join(FILE_NAME))
     }
 

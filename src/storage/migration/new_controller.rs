@@ -5,7 +5,7 @@
 //!
 //! Source: Kafka's `Formatter`, `BootstrapMetadata` (KIP-778, KIP-1170).
 
-use crate::directory_files::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::directory_files::properties::{FILE_NAME, MetaProperties};
 use crate::layout::lock;
 use crate::layout::partition_directory::CLUSTER_METADATA;
 use crate::runtime::Disk;
@@ -37,7 +37,7 @@ impl NewController {
     pub fn open(path: &Path) -> Result<NewController, Error> {
         let unusable = |why: &str| Error::ControllerNotEmpty { path: path.into(), why: why.into() };
         let meta = MetaProperties::read(&path.join(FILE_NAME))?;
-        let meta = meta.filter(|meta| meta.formatted_by == FormattedBy::Kafka);
+        let meta = meta.filter(MetaProperties::is_from_kafka);
         let meta = meta.ok_or_else(|| unusable("it was not formatted by kafka-storage.sh"))?;
         let lock = lock::exclusive(path)?;
         let log = path.join(CLUSTER_METADATA);

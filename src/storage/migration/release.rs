@@ -10,9 +10,10 @@
 //! Source: Kafka's `LogManager`, `UnifiedLog.parseTopicPartitionName`, `BootstrapDirectory`.
 
 use crate::directory::startup_reserve;
-use crate::directory_files::checkpoint_files::CheckpointFiles;
-use crate::directory_files::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::directory_files::checkpoint_files::{SYNCED_ENDS, UNDATED_ENDS};
+use crate::directory_files::properties::{FILE_NAME, MetaProperties};
 use crate::directory_files::{boot, clean_shutdown, registration};
+use crate::import::Import;
 use crate::layout::epochs_mark;
 use crate::layout::lock;
 use crate::layout::partition_directory;
@@ -45,7 +46,7 @@ impl StoppedDirectory {
         let unreleasable = |why: &str| Error::Unreleasable { path: path.into(), why: why.into() };
         let meta = MetaProperties::read(&path.join(FILE_NAME))?;
         let meta = meta.ok_or_else(|| unreleasable("it has no meta.properties"))?;
-        if meta.formatted_by == FormattedBy::Kafka {
+        if meta.is_from_kafka() {
             return Err(unreleasable("it already belongs to Apache Kafka"));
         }
         let lock = lock::exclusive(path)?;
@@ -102,7 +103,7 @@ impl StoppedDirectory {
     /// The checkpoints cannot be read.
     pub fn had_directory(&self) -> Result<impl Fn(&TopicPartition) -> bool, Error> {
         // Unlike the high watermarks, they have a checksum.
-        let listed = CheckpointFiles::read(&self.path)?;
+        let listed = Import::for_directory(&self.path, Some(&self.meta)).checkpoints()?;
         Ok(move |name: &TopicPartition| {
             listed.lines(name).recovery_point.is_some()
                 || !listed.has_recovery_points
@@ -151,21 +152,19 @@ impl StoppedDirectory {
         // Kafka does not use them. If Klamm gets the directory back, it must not continue from an old metadata position.
         for ours in [
             boot::BACKUP_ENDS,
-            crate::directory_files::checkpoint_files::SYNCED_ENDS,
+            SYNCED_ENDS,
+            UNDATED_ENDS,
             boot::FILE_NAME,
             epochs_mark::FILE_NAME,
             registration::FILE_NAME,
             startup_reserve::FILE_NAME,
             crate::directory::applied::FILE_NAME,
             directory::FILE_NAME,
-        ]
-        .into_iter()
-        .chain(crate::directory::OBSOLETE)
-        {
+        ] {
             checkpoint::remove(&self.disk, &self.path.join(ours))?;
         }
-        let (directory_id, formatted_by) = (Some(self.directory_id), FormattedBy::Kafka);
-        let meta = MetaProperties { directory_id, formatted_by, ..self.meta.clone() };
+        let directory_id = Some(self.directory_id);
+        let meta = MetaProperties { directory_id, format: None, is_stopped: false, ..self.meta.clone() };
         meta.write(&self.disk, &self.path.join(FILE_NAME))
     }
 

@@ -326,7 +326,7 @@ impl Producers {
             if last(found) != last(entry) {
                 continue;
             }
-            // The snapshot of an earlier release has the timestamp of an undated header.
+            // An imported snapshot can have the timestamp of an undated header.
             entry.last_timestamp = entry.last_timestamp.max(found.last_timestamp);
             if found.batches.len() > entry.batches.len() {
                 entry.batches.clone_from(&found.batches);

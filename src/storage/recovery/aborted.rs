@@ -43,7 +43,7 @@ impl LogPart<'_> {
             let precedes_lost_index = self.directory.checksums.aborting_between(base, end).next().is_some();
             if checksums.aborted.matches(&contents) && !precedes_lost_index {
                 aborted.entries.extend(parse_index(&contents, base).filter(|entry| entry.last < self.end));
-                // An earlier version may have added entries.
+                // The checksums of an imported log cover no entry yet.
                 segment.set_checksums(IndexChecksums { aborted: Prefix::of(&contents), ..checksums });
             } else {
                 if !self.directory.checksums.are_lost {

@@ -38,7 +38,7 @@ pub(crate) struct Inherited {
     pub(crate) largest: (TimestampMs, Offset),
     /// Damage hides some batches, which may be later.
     pub(crate) is_damaged: bool,
-    /// Replaces the time index if a header is too early: an earlier release has indexed that header.
+    /// Replaces the time index if a header is too early: the index may have been built from that header.
     times: Option<Index>,
 }
 
@@ -107,7 +107,7 @@ impl Inherited {
     /// Reads the batches below `end` in the segment that begins at `base_offset`. A failed read counts as damage, so that a bad sector does
     /// not end retention.
     ///
-    /// `written` is when an earlier release may last have appended. If all headers are much older, they may hide a recent record.
+    /// `written` is when an imported segment was last written. If all headers are much older, they may hide a recent record.
     pub(crate) fn read(file: &File, base_offset: Offset, end: u64, written: Option<TimestampMs>) -> Inherited {
         let by_headers = Inherited::read_batches(file, base_offset, end, None);
         match written.filter(|written| is_long_before(by_headers.largest.0, *written)) {

@@ -19,8 +19,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 pub(crate) const FILE_NAME: &str = "klamm.gaps";
-/// A file of release bc0de13f.
-pub(crate) const OBSOLETE_COPY: &str = "klamm.gaps.copy";
 
 /// A follower also leaves a gap between segments if only the end of its next batch is beyond an index. A batch has fewer than 2^25 records.
 pub(crate) const WIDE_GAP_MIN: i64 = (1 << 31) - (1 << 25);

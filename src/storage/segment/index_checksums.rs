@@ -27,7 +27,7 @@ pub(crate) struct Prefix {
 }
 
 impl IndexChecksums {
-    /// Whether the checksums reach the last entries of an index. They do not after an earlier version has written it.
+    /// Whether the checksums reach the last entries of an index. They do not in a log that was just imported.
     pub(crate) fn cover(&self, index: &Index) -> bool {
         let (covered, counts) = (self.covered(), index.counts());
         covered.offsets >= counts.offsets && covered.times >= counts.times

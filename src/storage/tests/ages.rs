@@ -27,7 +27,7 @@ fn found(log: &Log, at: i64) -> Option<i64> {
     log.offset_for_timestamp(TimestampMs(at), Bound::LogEnd).unwrap().map(|found| found.offset.0)
 }
 
-/// A stopped log with one segment, in which only the offsets 1 and 2 are recent. Its time index does not show them.
+/// A stopped log of an earlier release with one segment, in which only the offsets 1 and 2 are recent. Its time index does not show them.
 fn hidden_records() -> Disk {
     let mut disk = Disk::new(1 << 20);
     disk.config.index_interval_bytes = 0;
@@ -35,6 +35,7 @@ fn hidden_records() -> Disk {
     log.lock().assign_epoch(epoch(0)).unwrap();
     append(&log, &[batch_at(OLD, 1, 10), undated_at(NOW.0), batch_at(OLD + 1, 1, 10), batch_at(OLD + 2, 1, 10)]);
     directory.close(&[log]).unwrap();
+    disk.set_format(1);
     disk
 }
 
@@ -176,7 +177,6 @@ fn the_lags_of_compaction_count_from_the_records() {
 #[test]
 fn the_verifier_accepts_the_time_index_of_an_earlier_release_and_a_rebuilt_one() {
     let disk = hidden_records();
-    disk.format();
     for _ in 0..2 {
         let verifier = Verifier::open(disk.root.path()).unwrap();
         let mut findings = Vec::new();
@@ -208,8 +208,24 @@ fn a_search_after_a_start_reads_only_the_segments_of_earlier_releases() {
         log.segments.load().iter().filter(|segment| segment.age.known().is_some()).count()
     };
     assert_eq!(read_by_a_search(), 1);
-    fs::write(disk.directory().join("klamm.dated"), "0 00000000\n").unwrap();
+    fs::write(disk.root.path().join("klamm.undated"), "0\n2\n__klamm_checksum -1 0\norders 0 0\n").unwrap();
     assert_eq!(read_by_a_search(), 18, "the file is damaged");
+}
+
+#[test]
+fn a_search_reads_a_small_log_only_once_after_its_import() {
+    let disk = Disk::new(1 << 20);
+    let read_by_a_search = || {
+        let (directory, log) = open_and_lead(&disk);
+        append(&log, &[batch_at(OLD, 1, 10)]);
+        assert_eq!(found(&log, NOW.0), None);
+        let is_read = log.segments.load()[0].age.known().is_some();
+        directory.close(&[log]).unwrap();
+        is_read
+    };
+    assert_eq!([read_by_a_search(), read_by_a_search()], [false, false]);
+    disk.set_format(1);
+    assert_eq!([read_by_a_search(), read_by_a_search()], [true, false]);
 }
 
 #[test]
@@ -222,6 +238,7 @@ fn a_recent_record_behind_a_plausible_old_header_is_found_and_kept() {
     }
     append(&log, &[with_max_timestamp(&builder.build(), TimestampMs(OLD))]);
     directory.close(&[log]).unwrap();
+    disk.set_format(1);
     let written = std::time::UNIX_EPOCH + Duration::from_millis(NOW.0 as u64);
     fs::File::open(&disk.files(".log")[0]).unwrap().set_modified(written).unwrap();
     let (_directory, log) = open_and_lead(&disk);

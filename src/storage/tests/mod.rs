@@ -136,7 +136,12 @@ impl Disk {
 
     /// Writes `meta.properties`, which only the verifier needs.
     pub(super) fn format(&self) {
-        let text = "klamm.format.version=1\nversion=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\nnode.id=1\n";
+        self.set_format(crate::directory_files::properties::FORMAT);
+    }
+
+    /// With an earlier format, the next start imports the directory.
+    pub(super) fn set_format(&self, format: i64) {
+        let text = format!("klamm.format.version={format}\nversion=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\nnode.id=1\n");
         std::fs::write(self.root.path().join("meta.properties"), text).unwrap();
     }
 }

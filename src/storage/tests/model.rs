@@ -162,6 +162,7 @@ fn run(disk: &Disk, steps: &[Step], limits: &[usize]) {
                 model.add(&batch_at(NOW.0, 1, 5000), [0]);
                 model.add(&batch_at(NOW.0, 1, 5000), [3]);
                 opened.0.close(&[opened.1]).unwrap();
+                disk.set_format(1);
                 opened = open_and_lead(disk);
             }
             Step::Flush => {

@@ -398,7 +398,7 @@ cases! {
         fs::copy(&boot, &copy).and_then(|_| fs::rename(&copy, &boot)).unwrap();
         fs::remove_file(&disk.files(".log")[0]).unwrap();
         assert!(refused(&disk).contains("lacks the segments"), "a plain copy");
-        // 0.3.0 did not sync the epochs before a deletion.
+        // An imported log can have its epochs from before a deletion.
         let disk = log_after(Ended::Lost, SEGMENTS);
         fs::remove_file(&disk.files(".log")[0]).unwrap();
         fs::write(disk.root.path().join("recovery-point-offset-checkpoint"), format!("0\n1\norders 0 {POINT}\n")).unwrap();

@@ -110,12 +110,13 @@ fn reindex_restores_a_transaction_index_that_was_lost_before_it_had_a_checksum()
     let (name, reindex) = (topic.name.as_str(), format!("klamm log reindex '{}'", data.display()));
     shell.fails(&reindex, 2, "in use");
     broker.stop();
-    // As an earlier version would have left it: the recovery points have no checksum either.
+    // As an earlier release would have left it: the recovery points have no checksum either.
     let directory = data.join(format!("{name}-0"));
     shell.output(&format!(
         "cd '{}' && rm *.txnindex klamm.checksums && sed -i \"/__klamm_checksum/d; 2s/.*/$(($(sed -n 2p ../recovery-point*) - 1))/\" ../recovery-point*",
         directory.display()
     ));
+    shell.output(&format!("sed -i s/format.version=3/format.version=1/ '{}/meta.properties'", data.display()));
     let consume = |broker: &Broker| {
         Shell::new(broker.address()).output(&format!("klamm consume {name} --exit -X isolation.level=read_committed"))
     };

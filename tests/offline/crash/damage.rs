@@ -389,10 +389,10 @@ fn a_data_directory_of_another_node_or_a_newer_format_is_rejected_and_unchanged(
 
     let meta = data.join("meta.properties");
     let text = fs::read_to_string(&meta).expect("the file can be read");
-    for (from, to) in [("klamm.format.version=1", "klamm.format.version=3"), ("\nversion=1", "\nversion=3")] {
+    for (from, to) in [("klamm.format.version=3", "klamm.format.version=4"), ("\nversion=1", "\nversion=4")] {
         fs::write(&meta, text.replace(from, to)).expect("the file can be written");
         let output = refusal(&data, &[]);
-        assert!(output.contains("has format version 3, but this release supports versions up to"), "{output}");
+        assert!(output.contains("has format version 4, but this release supports versions up to"), "{output}");
     }
     fs::write(&meta, &text).expect("the file can be written");
     assert!(data.join(".kafka_cleanshutdown").exists(), "a rejected start keeps the marker of a clean stop");

@@ -11,8 +11,8 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::recorder::{Event, Id, ROOT};
-use crate::support::mark_as_original;
 use crate::support::random::Random;
+use crate::support::{mark_as_original, mark_as_rebooted};
 
 const PAGE_BYTES: usize = 4096;
 const SECTOR_BYTES: usize = 512;
@@ -37,16 +37,9 @@ pub fn make(events: &[Event], next: Option<&Event>, crash: Crash, random: &mut R
     }
     tree.put(ROOT, target);
     match crash {
-        Crash::PowerCut => simulate_reboot(&target.join("klamm.boot")),
+        Crash::PowerCut => mark_as_rebooted(target),
         Crash::Kill | Crash::Remount => mark_as_original(target),
     }
-}
-
-/// Makes the recorded boot differ from the current one, as after a restart of the machine.
-fn simulate_reboot(path: &Path) {
-    let Ok(text) = fs::read_to_string(path) else { return };
-    let lines = text.lines().enumerate().map(|(i, line)| if i == 2 { "an-earlier-boot" } else { line });
-    fs::write(path, lines.flat_map(|line| [line, "\n"]).collect::<String>()).expect("the image can be made");
 }
 
 #[derive(Default)]

@@ -307,7 +307,7 @@ fn verify(image: &Path) {
 
 /// The verifier's findings for the partitions with problems.
 fn problems(image: &Path) -> Vec<String> {
-    let properties = "klamm.format.version=1\nversion=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\nnode.id=1\n";
+    let properties = "klamm.format.version=3\nversion=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\nnode.id=1\n";
     std::fs::write(image.join("meta.properties"), properties).expect("the image can be changed");
     let verifier = Verifier::open(image).expect("the directory can be verified");
     let mut all = Vec::new();

@@ -18,6 +18,7 @@ const LAYERS: &[&[&str]] = &[
     &["cleaner", "reindex", "usage"],
     &["damage", "recovery"],
     &["directory_files"],
+    &["import"],
     &["directory"],
     &["backup", "migration", "verify"],
 ];

@@ -43,11 +43,8 @@ pub fn logical_bytes(log: &Path) -> u64 {
 
 /// Makes the data directory look as if the machine had crashed since the broker used it.
 pub fn simulate_machine_crash(data: &Path) {
-    let path = data.join("klamm.boot");
-    let text = fs::read_to_string(&path).expect("the broker has written klamm.boot");
-    let mut lines: Vec<&str> = text.lines().collect();
-    lines[2] = "00000000-0000-4000-8000-000000000000";
-    fs::write(&path, lines.join("\n") + "\n").expect("klamm.boot can be written");
+    assert!(data.join("klamm.boot").exists(), "the broker has written klamm.boot");
+    crate::support::mark_as_rebooted(data);
 }
 
 /// A broker with one record that survives the power failure and two that do not. Returns the segment and its surviving bytes.

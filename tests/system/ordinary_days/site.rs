@@ -21,20 +21,25 @@ pub struct Site {
     pub stopped: Option<usize>,
     /// Replicated on all nodes.
     pub orders: Topic,
-    /// Each partition is on one node.
+    /// Each partition is on one node, except in a [replicated cluster](Site::replicated_cluster).
     pub logs: Topic,
 }
 
 impl Site {
     pub fn single() -> Site {
-        Site::with_topics(vec![Node::new(1).listen(&reserve_address()).set(SETTINGS).start()])
+        Site::with_topics(vec![Node::new(1).listen(&reserve_address()).set(SETTINGS).start()], 1)
     }
 
     pub fn cluster() -> Site {
-        Site::with_topics(Cluster::combined().on_all(SETTINGS).start([1, 2, 3]).into())
+        Site::with_topics(Cluster::combined().on_all(SETTINGS).start([1, 2, 3]).into(), 1)
     }
 
-    fn with_topics(nodes: Vec<Broker>) -> Site {
+    /// A cluster in which any node may lose its disk.
+    pub fn replicated_cluster() -> Site {
+        Site::with_topics(Cluster::combined().on_all(SETTINGS).start([1, 2, 3]).into(), 3)
+    }
+
+    fn with_topics(nodes: Vec<Broker>, log_replicas: i32) -> Site {
         let count = nodes.len() as i32;
         let create = |name: &str, replicas: i32| {
             let places = [0, 1, 2].map(|first| Vec::from_iter((first..first + replicas).map(|at| at % count + 1)));
@@ -43,7 +48,7 @@ impl Site {
             assert_eq!(created.error_code, 0);
             Topic { name: created.name, id: created.topic_id }
         };
-        let (orders, logs, _) = (create("orders", count), create("logs", 1), create("copies", count));
+        let (orders, logs, _) = (create("orders", count), create("logs", log_replicas), create("copies", count));
         Site { nodes, stopped: None, orders, logs }
     }
 

@@ -171,12 +171,6 @@ impl Journal {
             info!(segments = contents.segments.len(), bytes = contents.size_bytes(), "replayed the journal");
             contents.segments.retain(|id, _| unplaced.contains(id));
         }
-        if target == Target::Changed {
-            // The next start could not tell that their positions may be taken.
-            std::mem::take(&mut contents.segments)
-                .iter()
-                .try_for_each(|(id, runs)| self.set_aside(id, runs, Offset::ZERO))?;
-        }
         let unfinished = directory.join(file::UNFINISHED);
         if unfinished.exists() {
             checkpoint::remove(&self.shared.disk, &unfinished)?;
@@ -193,7 +187,7 @@ impl Journal {
         let _ = file::remove(&self.shared.disk, &Vec::from_iter(kept.into_values().flatten()));
     }
 
-    /// Allows rounds. Earlier versions must be unable to open the directory.
+    /// Allows rounds.
     pub(crate) fn start(&self) {
         self.state.is_running.store(true, Ordering::Release);
     }

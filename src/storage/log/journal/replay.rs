@@ -32,8 +32,6 @@ pub(crate) enum Target {
     Confirmed,
     /// Copies, perhaps from after a compaction or truncation. Only missing bytes are written.
     Copy,
-    /// The originals, after a version without a journal has used them. Only missing bytes are written.
-    Changed,
 }
 
 /// The contents of journal files.

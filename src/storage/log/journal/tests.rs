@@ -1,4 +1,4 @@
-//! The journal with truncation, compaction, failures, backups and earlier versions. `tests/offline/disk` cuts the power at each write.
+//! The journal with truncation, compaction, failures and backups. `tests/offline/disk` cuts the power at each write.
 
 mod erasures;
 mod mishaps;
@@ -111,8 +111,12 @@ fn boots() -> impl Iterator<Item = String> {
     ["an-earlier-boot".into(), "an-earlier-boot 1".into()].into_iter().chain(crate::system::boot_id())
 }
 
+/// A line without an inode number gets that of the file.
 fn write_boot(disk: &Disk, line: &str) {
-    fs::write(disk.root.path().join("klamm.boot"), format!("0\n1\n{line}\n")).unwrap();
+    let path = disk.root.path().join("klamm.boot");
+    let number = std::os::unix::fs::MetadataExt::ino(&File::create(&path).unwrap().metadata().unwrap());
+    let line = if line.contains(' ') { line.to_owned() } else { format!("{line} {number}") };
+    fs::write(path, format!("0\n1\n{line}\n")).unwrap();
 }
 
 fn replace_by_backup(disk: &mut Disk) {
@@ -121,19 +125,19 @@ fn replace_by_backup(disk: &mut Disk) {
     back_up(original.path(), disk.root.path(), std::time::UNIX_EPOCH, crate::BackupTransactions::MayBeSplit).unwrap();
 }
 
-fn keeps_earlier_versions_out(disk: &Disk) -> bool {
-    !fs::read_to_string(disk.root.path().join("meta.properties")).unwrap().contains("klamm.format.version=1")
+fn is_stopped(disk: &Disk) -> bool {
+    fs::read_to_string(disk.root.path().join("meta.properties")).unwrap().contains("klamm.stopped=true")
 }
 
 #[test]
 fn a_start_replays_the_journal_even_if_it_has_none_itself() {
     let mut disk = Setup::new().lose_power();
-    assert!(keeps_earlier_versions_out(&disk));
+    assert!(!is_stopped(&disk));
     disk.tuning.journal_file_bytes_max = 0;
     let (directory, log) = disk.open();
     assert_eq!(contents(&log).len(), 4);
     directory.close(&[log]).unwrap();
-    assert!(files(&disk).is_empty() && !keeps_earlier_versions_out(&disk));
+    assert!(files(&disk).is_empty() && is_stopped(&disk));
 }
 
 #[test]
@@ -143,7 +147,7 @@ fn a_clean_stop_leaves_no_journal_and_keeps_the_registration_valid() {
         .save([].into())
         .unwrap();
     directory.close(&[log]).unwrap();
-    assert!(files(&disk).is_empty() && !keeps_earlier_versions_out(&disk));
+    assert!(files(&disk).is_empty() && is_stopped(&disk));
     assert!(disk.open_directory().previous_registration().is_some());
 }
 
@@ -229,7 +233,7 @@ fn the_entries_of_a_failed_segment_are_kept_until_it_can_be_written() {
     let directory = disk.open_watched(failing).unwrap();
     assert!(disk.open_log(&directory).is_err());
     directory.close(&[]).unwrap();
-    assert!(files(&disk).len() == 1 && keeps_earlier_versions_out(&disk));
+    assert!(files(&disk).len() == 1 && !is_stopped(&disk));
     assert_eq!(contents(&disk.open().1).len(), 4);
 }
 
@@ -254,7 +258,7 @@ fn a_backup_after_a_power_failure_has_the_records_of_the_journal() {
         let mut disk = Setup::new().lose_power();
         write_boot(&disk, &boot);
         replace_by_backup(&mut disk);
-        assert!(files(&disk).is_empty() && !keeps_earlier_versions_out(&disk));
+        assert!(files(&disk).is_empty());
         assert_eq!(contents(&disk.open().1).len(), 4);
     }
 }

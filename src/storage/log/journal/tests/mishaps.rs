@@ -26,17 +26,15 @@ enum Mishap {
     LogDoesNotOpen,
     LogBecomesStray,
     JournalCannotBeRemoved,
-    EarlierVersionAppends,
     OnlyBackupRemains,
 }
 
-const MISHAPS: [Mishap; 7] = [
+const MISHAPS: [Mishap; 6] = [
     Mishap::StartEndsEarly,
     Mishap::StartEndsOnFullDisk,
     Mishap::LogDoesNotOpen,
     Mishap::LogBecomesStray,
     Mishap::JournalCannotBeRemoved,
-    Mishap::EarlierVersionAppends,
     Mishap::OnlyBackupRemains,
 ];
 
@@ -106,25 +104,12 @@ impl History {
                 failing.0.store(false, Ordering::Relaxed);
                 self.append_if_online(&log);
             }
-            Mishap::EarlierVersionAppends => self.run_earlier_version(),
             Mishap::OnlyBackupRemains => {
                 self.earlier_strays.extend(segments_in(&self.disk, "-stray"));
                 replace_by_backup(&mut self.disk);
             }
         }
         write_boot(&self.disk, "an-earlier-boot");
-    }
-
-    /// It does not see the journal, and writes a new `meta.properties`.
-    fn run_earlier_version(&mut self) {
-        let paths = files(&self.disk);
-        let hidden = Vec::from_iter(paths.iter().map(|path| fs::read(path).unwrap()));
-        super::file::remove(&crate::runtime::Disk::system(), &paths).unwrap();
-        let (directory, log) = self.disk.open();
-        self.append_if_online(&log);
-        let meta = directory.path().join("meta.properties");
-        fs::write(&meta, fs::read_to_string(&meta).unwrap().replace("format.version=2", "format.version=1")).unwrap();
-        paths.iter().zip(hidden).for_each(|(path, bytes)| fs::write(path, bytes).unwrap());
     }
 
     fn append_if_online(&mut self, log: &Log) {

@@ -3,6 +3,8 @@
 //!
 //! One broker runs on a recorded disk, including its metadata log. Other brokers start on what a crash might have left.
 
+mod conversion;
+
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use kafka_protocol::messages::DeleteTopicsRequest;
