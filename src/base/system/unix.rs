@@ -233,3 +233,30 @@ impl ReloadSignals {
         self.0.recv().await;
     }
 }
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_files_are_closed_to_others_if_their_directory_cannot_be() {
+        const IN_CHILD: &str = "KLAMM_TEST_UMASK";
+        if std::env::var_os(IN_CHILD).is_none() {
+            // The mask would apply to the other tests of this process too.
+            let name = std::thread::current().name().unwrap().to_owned();
+            let child =
+                Command::new(std::env::current_exe().unwrap()).args(["--exact", &name]).env(IN_CHILD, "1").output();
+            let output = String::from_utf8(child.unwrap().stdout).unwrap();
+            return assert!(output.contains("1 passed"), "{output}");
+        }
+        rustix::process::umask(rustix::fs::Mode::empty());
+        let directory = tempfile::tempdir().unwrap();
+        let new_mode =
+            |name: &str| File::create(directory.path().join(name)).unwrap().metadata().unwrap().mode() & 0o777;
+        close_to_others(directory.path());
+        assert_eq!((directory.path().metadata().unwrap().mode() & 0o007, new_mode("first")), (0, 0o666));
+        // Not even root can change its mode.
+        close_to_others(Path::new("/proc/self"));
+        assert_eq!(new_mode("second"), 0o660);
+    }
+}

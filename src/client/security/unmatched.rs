@@ -257,7 +257,9 @@ mod tests {
 
     #[test]
     fn lists_of_users_and_unused_operations_are_refused() {
-        assert_eq!(applicable_acl(acl(Topic, "a", Literal, "ada,bob", "*")).unwrap_err().part, "principal");
+        for list in ["ada,bob", "User:CN=ada,User:CN=bob", "User:CN=ada;User:CN=bob"] {
+            assert_eq!(applicable_acl(acl(Topic, "a", Literal, list, "*")).unwrap_err().part, "principal", "{list}");
+        }
         let write = Acl { operation: Operation::Write, ..acl(Group, "g", Literal, "ada", "*") };
         assert_eq!(applicable_acl(write).unwrap_err().part, "operation");
     }

@@ -7,7 +7,7 @@ use super::failure::Failure;
 use super::history::Kind;
 use super::portable;
 use crate::metadata::{ControlRecord, SnapshotWriter};
-use crate::remote::{Backup, ClusterRecord, Condition, Cut, Folder, intact};
+use crate::remote::{Backup, ClusterRecord, Condition, Cut, Folder, Store, intact};
 use crate::runtime::{Watched, on_blocking_pool};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicId};
 use bytes::Bytes;
@@ -89,22 +89,22 @@ impl Custodian {
             Some(same) if is_intact(cx, same).await? => backup.key.clone_from(&same.key),
             Some(_) | None => drop(cx.store.put(&backup.key, bytes, Condition::Always).await?),
         }
-        let mut cut = cut.filter(|(generation, _)| *generation == record.generation).map(|(_, cut)| cut);
-        let published = earlier.and_then(|earlier| earlier.cut.as_ref());
-        // While this broker was paused, another one may have replaced and deleted its cut. The times alone could be those of a wrong clock.
-        if let Some(own) = &cut
-            && published.is_some_and(|published| published.at > own.at)
-            && intact(Cut::read(&cx.store, &own.key).await)?.is_none()
-        {
-            cut = None;
-        }
-        backup.cut = cut.or_else(|| published.cloned());
+        let own = cut.filter(|(generation, _)| *generation == record.generation).map(|(_, cut)| cut);
+        backup.cut = next_cut(&cx.store, own, earlier.and_then(|earlier| earlier.cut.clone())).await?;
         let complete_at = backup.cut.as_ref().map(|cut| cut.at);
         backup.complete_at = complete_at.or(earlier.and_then(|earlier| earlier.complete_at));
         record.backup = Some(backup);
         record.backs_up = true;
         Ok(())
     }
+}
+
+/// Chooses between the last cut of this broker and that in `cluster.json`.
+async fn next_cut(store: &Store, own: Option<Cut>, published: Option<Cut>) -> Result<Option<Cut>, Failure> {
+    let Some(own) = own else { return Ok(published) };
+    // While this broker was paused, another one may have replaced and deleted its cut. The times alone could be those of a wrong clock.
+    let is_older = published.as_ref().is_some_and(|published| published.at > own.at);
+    if is_older && intact(Cut::read(store, &own.key).await)?.is_none() { Ok(published) } else { Ok(Some(own)) }
 }
 
 async fn is_intact(cx: &Context, backup: &Backup) -> Result<bool, Failure> {
@@ -140,4 +140,29 @@ async fn snapshot(cx: &Context) -> (Bytes, Backup) {
         )
     })
     .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::remote::Ends;
+
+    #[tokio::test]
+    async fn an_older_cut_replaces_the_published_one_only_while_it_exists() {
+        let bucket = tempfile::tempdir().unwrap();
+        // Without it, the bucket counts as not mounted.
+        std::fs::write(bucket.path().join("cluster.json"), "").unwrap();
+        let store = Store::open_for_command(&format!("file://{}", bucket.path().display())).unwrap();
+        let [older, newer] =
+            [1, 2].map(TimestampMs).map(|at| Some(Cut { key: Kind::Cut.key(at, 0), at, reached_at: at }));
+        let next = async |own: &Option<Cut>, published: &Option<Cut>| {
+            next_cut(&store, own.clone(), published.clone()).await.unwrap()
+        };
+        assert_eq!(next(&newer, &older).await, newer);
+        assert_eq!(next(&None, &older).await, older);
+        assert_eq!(next(&older, &newer).await, newer, "another broker has deleted it");
+        let key = &older.as_ref().unwrap().key;
+        store.put(key, Cut::encode(&Ends::new()), Condition::Always).await.unwrap();
+        assert_eq!(next(&older, &newer).await, older, "the clock was set back");
+    }
 }
