@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::TransactionalId;
@@ -183,7 +183,8 @@ fn transactions_keep_the_total_through_kills_at_random_moments() {
         history: Mutex::default(),
         is_closing: AtomicBool::new(false),
     };
-    let audits = std::thread::scope(|scope| {
+    let audits = AtomicUsize::new(0);
+    std::thread::scope(|scope| {
         let running = StopOnDrop(&bank.is_closing);
         for sender in 0..PRODUCERS {
             let random = Random::new(random.next(), 0);
@@ -191,12 +192,10 @@ fn transactions_keep_the_total_through_kills_at_random_moments() {
             scope.spawn(move || bank.run_transfers(sender % 2 == 0, random));
         }
         let auditing = scope.spawn(|| {
-            let mut audits = 0;
             while !bank.is_closing.load(Ordering::Relaxed) {
-                audits += usize::from(bank.audit());
+                audits.fetch_add(usize::from(bank.audit()), Ordering::Relaxed);
                 std::thread::sleep(std::time::Duration::from_millis(20));
             }
-            audits
         });
         for _ in 0..rounds(ROUNDS) {
             std::thread::sleep(random.milliseconds(KILL_WITHIN_MS));
@@ -204,14 +203,19 @@ fn transactions_keep_the_total_through_kills_at_random_moments() {
             broker.start_again_in_place();
         }
         std::thread::sleep(random.milliseconds(KILL_WITHIN_MS));
+        // On a busy machine, the kills can leave no time for them.
+        wait_until("a transfer has committed, and an audit has ended", || {
+            let has_commit = bank.history.lock().unwrap().iter().any(|transaction| transaction.end == End::Committed);
+            has_commit && audits.load(Ordering::Relaxed) > 0
+        });
         drop(running);
-        auditing.join().expect("all audits succeed")
+        auditing.join().expect("all audits succeed");
     });
     let history = bank.history.lock().unwrap();
     let view = bank.read().expect("the broker runs");
     assert_eq!(anomalies(&history, &view), [].into());
     let count = |end| history.iter().filter(|transaction| transaction.end == end).count();
     let (committed, aborted, unknown) = (count(End::Committed), count(End::Aborted), count(End::Unknown));
-    assert!(committed > 0 && audits > 0);
+    let audits = audits.into_inner();
     println!("{committed} transfers committed, {aborted} aborted, {unknown} interrupted; {audits} audits");
 }
