@@ -189,7 +189,7 @@ impl Server {
             Ok(Err(reason)) => {
                 security.record_failure();
                 let user = reason.user();
-                if self.login_warnings.is_new(peer.ip(), format!("{listener} {user:?} {reason}")) {
+                if self.login_warnings.is_new(peer.ip(), &format!("{listener} {user:?} {reason}")) {
                     warn!(%peer, listener, user, error = %reason, "login failed");
                 } else {
                     debug!(%peer, listener, user, error = %reason, "login failed again");

@@ -19,6 +19,7 @@ mod outgoing;
 mod parallel;
 mod pinned_directory;
 pub mod polled;
+mod repeated_errors;
 mod side_thread;
 #[cfg(debug_assertions)]
 pub mod simulation;
@@ -42,6 +43,7 @@ pub use loggers::{Loggers, ROOT_LOGGER};
 pub use outgoing::{Next, Outgoing};
 pub use parallel::{Parallel, in_parallel};
 pub use polled::polled;
+pub use repeated_errors::RepeatedErrors;
 pub use side_thread::start_side_thread;
 pub use sync_times::{SyncTimes, SyncTotal};
 pub use task::{Task, in_process, spawn};

@@ -27,13 +27,13 @@ use crate::client::{self, Connection, Settings, check};
 use crate::config::{BrokerConfig, ClusterConfig, OutgoingConfig};
 use crate::kraft::controller::BrokerRegistration;
 use crate::kraft::membership::{
-    CLOSED_LISTENER, ClusterMembership, MembershipConfig, MetadataSource, RepeatedErrors, StoredLog,
-    describe_controllers, only_brokers_error,
+    CLOSED_LISTENER, ClusterMembership, MembershipConfig, MetadataSource, StoredLog, describe_controllers,
+    only_brokers_error,
 };
 use crate::kraft::quorum::{self, Quorum, QuorumConfig};
 use crate::metadata::Replay;
 use crate::runtime::logging::{debug, info, warn};
-use crate::runtime::{Clock, Disk};
+use crate::runtime::{Clock, Disk, RepeatedErrors};
 use crate::server::Server;
 use crate::server::api::Services;
 use crate::storage::{self, Completeness, DataDirectory, MetadataOwner, StoredMetadata};

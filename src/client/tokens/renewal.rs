@@ -8,8 +8,8 @@
 //! Source: `ExpiringCredentialRefreshingLogin`.
 
 use super::source::Failure;
-use crate::runtime::Watched;
 use crate::runtime::logging::{info, warn};
+use crate::runtime::{RepeatedErrors, Watched};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -96,17 +96,17 @@ impl State {
 
 fn run(mut fetch: impl FnMut() -> Fetched, state: &watch::Sender<State>, requested: &Receiver<()>) {
     let mut pause = Duration::MAX;
-    let mut warned_at: Option<Instant> = None;
+    let mut failures = RepeatedErrors::every(WARNING_INTERVAL);
     while requested.recv_timeout(pause) != Err(RecvTimeoutError::Disconnected) {
         let since = Instant::now();
         let fetched = fetch();
         if let Err(Failure::Lasting(error) | Failure::Passing(error)) = &fetched {
-            if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            if failures.is_due() {
                 let seconds = state.peek(State::time_left).as_secs();
                 warn!(error, seconds, "could not fetch a token; logins fail once the last one has expired");
-                warned_at = Some(Instant::now());
             }
-        } else if warned_at.take().is_some() {
+        } else if failures.has_logged() {
+            failures.end();
             info!("fetched a token again");
         }
         state.send_modify(|state| {

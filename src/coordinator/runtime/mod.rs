@@ -34,7 +34,7 @@ use crate::system::release_free_memory;
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use arc_swap::{ArcSwap, Guard};
 use klamm_base::runtime::logging::{debug, error, info};
-use klamm_base::runtime::{Clock, DiskMutex, Task, on_blocking_pool, spawn};
+use klamm_base::runtime::{Clock, DiskMutex, RepeatedErrors, Task, on_blocking_pool, spawn};
 use parking_lot::{Mutex, MutexGuard};
 use result::CoordinatorResult;
 use shard::{JavaHash, Now, Shard, Unavailable};
@@ -50,6 +50,8 @@ use tokio::time::{Instant, timeout_at};
 
 /// How long a request waits for its shard to be loaded. A client that is sent away pauses for up to a second.
 const LOAD_WAIT_MAX: Duration = Duration::from_millis(500);
+/// The time between two warnings about the appends of one shard, which clients and timers repeat at once.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A partition of the internal topic that this broker leads, and its state.
 #[derive(Debug)]
@@ -61,8 +63,7 @@ pub(super) struct Slot<S> {
     is_loading: AtomicBool,
     /// Whether damage has made the load fail.
     was_damaged: AtomicBool,
-    /// When a failed append was last logged.
-    warned_at: Mutex<Option<Instant>>,
+    failed_appends: Mutex<RepeatedErrors>,
 }
 
 #[derive(Debug)]
@@ -80,7 +81,7 @@ type Loading<S> = (Arc<Slot<S>>, JoinHandle<()>);
 pub(super) struct ShardLog<'a> {
     partition: &'a Arc<Partition>,
     epoch: LeaderEpoch,
-    warned_at: &'a Mutex<Option<Instant>>,
+    failed_appends: &'a Mutex<RepeatedErrors>,
     now: Now,
 }
 
@@ -399,7 +400,7 @@ impl<S: Shard> Runtime<S> {
         let mut content = slot.lock()?;
         let shard = content.ready()?;
         let now = self.now();
-        let log = ShardLog { partition: &slot.partition, epoch: slot.epoch, warned_at: &slot.warned_at, now };
+        let log = ShardLog { partition: &slot.partition, epoch: slot.epoch, failed_appends: &slot.failed_appends, now };
         let value = operation(shard, &log, now);
         let timer = id.and_then(|id| Some((shard.next_deadline(id)?, id.clone())));
         let positions = slot.partition.positions();
@@ -510,7 +511,7 @@ impl<S: Default> Slot<S> {
             content: DiskMutex::new(content),
             is_loading: AtomicBool::new(!is_empty),
             was_damaged: AtomicBool::new(false),
-            warned_at: Mutex::default(),
+            failed_appends: Mutex::new(RepeatedErrors::every(WARNING_INTERVAL)),
         }
     }
 

@@ -15,13 +15,10 @@ use crate::record::{BatchBuilder, BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, 
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TopicPartition};
 use klamm_base::runtime::logging::{debug, warn};
 use std::io;
-use std::time::Duration;
 
 /// A batch ends when its records exceed this size.
 const BATCH_BYTES: usize = 512 << 10;
 const READ_BYTES: usize = 256 << 10;
-/// The time between two warnings about the appends of one shard, which clients and timers repeat at once.
-const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The writer of a record batch.
 #[derive(Clone, Copy, Debug)]
@@ -98,11 +95,9 @@ fn append_batches(log: &ShardLog<'_>, mut batches: Vec<LeaderBatch<'_>>, acks: A
 /// Logs why an append failed, and returns what clients are told.
 fn report_failure(log: &ShardLog<'_>, error: &AppendError) -> Unavailable {
     let TopicPartition { topic, partition } = log.partition.topic_partition();
-    let mut warned_at = log.warned_at.lock();
-    if matches!(error, AppendError::NotLeader) || warned_at.is_some_and(|at| log.now.instant < at + WARNING_INTERVAL) {
+    if matches!(error, AppendError::NotLeader) || !log.failed_appends.lock().is_due() {
         debug!(%topic, %partition, %error, "could not append coordinator records");
     } else {
-        *warned_at = Some(log.now.instant);
         warn!(%topic, %partition, %error, "could not append coordinator records; see `klamm cluster health`");
     }
     match error {

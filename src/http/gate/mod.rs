@@ -238,7 +238,7 @@ impl Gate {
             Door::Console => "the console",
             Door::Registry => "the schema registry",
         };
-        if self.login_warnings.is_new(peer.ip(), user.clone()) {
+        if self.login_warnings.is_new(peer.ip(), &user) {
             warn!(%peer, user, "login at {door} failed");
         } else {
             debug!(%peer, user, "login at {door} failed again");

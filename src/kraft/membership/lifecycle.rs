@@ -10,10 +10,10 @@
 
 use super::controllers::{ControllerChannel, ControllerUnavailable};
 use super::heartbeats::Heartbeats;
-use super::{DiskReport, MembershipConfig, RepeatedErrors, join_errors};
+use super::{DiskReport, MembershipConfig, join_errors};
 use crate::metadata::{Broker, Published};
 use crate::runtime::logging::{debug, info, warn};
-use crate::runtime::{Watched, take_current};
+use crate::runtime::{RepeatedErrors, Watched, take_current};
 use crate::types::{BrokerEpoch, Offset};
 use crate::wire::extensions::{BACKUP_TAG, json};
 use crate::wire::{ErrorCode, name_of};

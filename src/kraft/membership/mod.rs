@@ -24,7 +24,6 @@ mod observer;
 mod own_controller;
 mod peers;
 mod registration;
-mod repeated_errors;
 mod stored_log;
 mod tail;
 
@@ -36,7 +35,6 @@ pub use join_errors::{CLOSED_LISTENER, only_brokers_error, unsupported_features_
 pub use lifecycle::BrokerState;
 pub use log_reader::LogReader;
 pub use own_controller::OwnController;
-pub use repeated_errors::RepeatedErrors;
 pub use stored_log::StoredLog;
 
 use crate::client::{Connections, Settings};

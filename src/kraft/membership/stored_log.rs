@@ -6,10 +6,9 @@
 //! * if the disk is full, batches stay in memory until they can be stored;
 //! * after a failed write or sync, the next change begins a new log with a snapshot, because the old one may lack any of its end.
 
-use super::RepeatedErrors;
 use crate::metadata::{Replay, SnapshotWriter};
 use crate::runtime::logging::{debug, warn};
-use crate::runtime::{Disk, on_blocking_pool, with_awaited_syncs};
+use crate::runtime::{Disk, RepeatedErrors, on_blocking_pool, with_awaited_syncs};
 use crate::storage::{self, MetadataLog, MetadataOwner, MetadataSnapshots, QuorumStateFile, StoredMetadata};
 use crate::types::{OffsetAndEpoch, TimestampMs};
 use bytes::Bytes;

@@ -10,7 +10,7 @@ use crate::acknowledgeable::SyncNeed;
 use crate::gathering::Gathering;
 use crate::hosted::Partition;
 use crate::runtime::logging::{error, warn};
-use crate::runtime::{Disk, SyncTimes, on_blocking_pool, with_awaited_syncs};
+use crate::runtime::{Disk, RepeatedErrors, SyncTimes, on_blocking_pool, with_awaited_syncs};
 use crate::storage::Journal;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -42,7 +42,7 @@ pub(crate) struct RoundQueue {
     needs_room: Notify,
     pub(crate) gathering: Arc<Gathering>,
     disk: Disk,
-    warned_at: Mutex<Option<Instant>>,
+    slow_syncs: Mutex<RepeatedErrors>,
 }
 
 #[derive(Debug, Default)]
@@ -62,7 +62,7 @@ impl RoundQueue {
             needs_room: Notify::new(),
             gathering: Arc::default(),
             disk,
-            warned_at: Mutex::default(),
+            slow_syncs: Mutex::new(RepeatedErrors::every(WARNING_INTERVAL)),
         }
     }
 
@@ -135,12 +135,7 @@ impl RoundQueue {
     pub(crate) fn end_awaited_sync(&self) {
         let duration = self.disk.sync_times().awaited();
         self.gathering.expect_return(duration);
-        if duration <= SyncTimes::FAULTY {
-            return;
-        }
-        let mut warned_at = self.warned_at.lock();
-        if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
-            *warned_at = Some(Instant::now());
+        if duration > SyncTimes::FAULTY && self.slow_syncs.lock().is_due() {
             warn!(
                 milliseconds = duration.as_millis(),
                 "disk syncs are slow, and clients wait for them; producers that time out send their records again. Use a faster disk, a \

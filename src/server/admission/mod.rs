@@ -152,7 +152,7 @@ impl<'a> Acceptor<'a> {
 
     /// Logs at most once a minute that the broker or an address has reached a limit.
     fn warn(&self, name: &str, address: Option<IpAddr>) {
-        if self.server.login_warnings.is_new(address.unwrap_or(Ipv4Addr::UNSPECIFIED.into()), name.into()) {
+        if self.server.login_warnings.is_new(address.unwrap_or(Ipv4Addr::UNSPECIFIED.into()), name) {
             let address = address.map(|address| address.to_string());
             warn!(
                 name,

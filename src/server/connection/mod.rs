@@ -593,7 +593,7 @@ impl Connection {
         if let Some(pause) = pause {
             self.muted_until = Some(Instant::now() + pause);
             let user = self.client.user();
-            if self.warnings.is_new(self.client.host(), format!("quota {user:?}")) {
+            if self.warnings.is_new(self.client.host(), &format!("quota {user:?}")) {
                 let client_id = self.client_id.as_deref();
                 info!(peer = %self.client.peer, user, client_id, milliseconds = pause.as_millis(), "client reached a quota; throttled it");
             }

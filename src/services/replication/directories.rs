@@ -10,12 +10,11 @@
 
 use super::Replication;
 use crate::client::Error;
-use crate::kraft::membership::RepeatedErrors;
 use crate::metadata::directory_id::{LOST, MIGRATING, UNASSIGNED};
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::partition::{HostedTopic, LogHealth, TopicCursor};
 use crate::runtime::logging::warn;
-use crate::runtime::on_blocking_pool;
+use crate::runtime::{RepeatedErrors, on_blocking_pool};
 use crate::types::{BrokerId, PartitionIndex, TopicId};
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,11 +1,11 @@
 //! Proposes changes of the ISR to the controllers: caught-up followers join it, and slow ones leave.
 
 use super::Replication;
-use crate::kraft::membership::{ControllerUnavailable, RepeatedErrors};
+use crate::kraft::membership::ControllerUnavailable;
 use crate::metadata::ClusterImage;
 use crate::partition::{IsrChange, IsrChangeResult, IsrCriteria, Partition};
 use crate::runtime::logging::{debug, info, warn};
-use crate::runtime::take_current;
+use crate::runtime::{RepeatedErrors, take_current};
 use crate::types::{PartitionIndex, TopicId, TopicPartition};
 use crate::wire::{ErrorCode, name_of};
 use kafka_protocol::error::ParseResponseErrorCode;

@@ -9,11 +9,11 @@
 
 use super::Replication;
 use crate::client::{Error, LeaderlessPartition};
-use crate::kraft::membership::{ClusterMembership, RepeatedErrors};
+use crate::kraft::membership::ClusterMembership;
 use crate::metadata::{Broker, ClusterImage};
 use crate::partition::{PartitionManager, TopicCursor};
 use crate::runtime::logging::warn;
-use crate::runtime::on_blocking_pool;
+use crate::runtime::{RepeatedErrors, on_blocking_pool};
 use crate::types::{BrokerId, LeaderEpoch, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::{COMPARED_TAG, REPLICA_LOGS_TAG};

@@ -33,11 +33,11 @@ pub use session::{FetchSession, Key};
 
 use crate::config::ClusterConfig;
 use crate::kraft::liveness::Prober;
-use crate::kraft::membership::{ClusterMembership, RepeatedErrors};
+use crate::kraft::membership::ClusterMembership;
 use crate::partition::{HostedTopic, Partition, PartitionManager, TopicCursor};
 use crate::quota::ReplicationTraffic;
 use crate::runtime::logging::warn;
-use crate::runtime::{Task, on_blocking_pool};
+use crate::runtime::{RepeatedErrors, Task, on_blocking_pool};
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 use fetcher::Fetcher;
 use indexmap::IndexMap;

@@ -4,10 +4,9 @@
 
 use super::{Replication, leader_offsets};
 use crate::client::{Error, check};
-use crate::kraft::membership::RepeatedErrors;
 use crate::partition::Partition;
 use crate::runtime::logging::warn;
-use crate::runtime::on_blocking_pool;
+use crate::runtime::{RepeatedErrors, on_blocking_pool};
 use crate::types::{BrokerId, LeaderEpoch};
 use crate::wire::ErrorCode;
 use futures_util::future::join_all;

@@ -8,12 +8,12 @@
 use super::{Replication, key};
 use crate::client::admin::partition_key;
 use crate::client::{Connection, Error, check, topic_name};
-use crate::kraft::membership::{IsrExit, RepeatedErrors};
+use crate::kraft::membership::IsrExit;
 use crate::partition::{Partition, Repair};
 use crate::record::BatchView;
 use crate::recovery::query::{Findings, Query};
 use crate::runtime::logging::warn;
-use crate::runtime::on_blocking_pool;
+use crate::runtime::{RepeatedErrors, on_blocking_pool};
 use crate::storage::Damage;
 use crate::types::{BrokerId, TopicPartition};
 use kafka_protocol::messages::FetchRequest;

@@ -12,7 +12,7 @@ use crate::kraft::membership::BrokerState;
 use crate::partition::{Bound, Partition, PartitionManager, Replica};
 use crate::remote::{Cache, Cut, Store, Throttle};
 use crate::runtime::logging::warn;
-use crate::runtime::{Clock, Watched};
+use crate::runtime::{Clock, RepeatedErrors, Watched};
 use crate::types::{
     BrokerId, LeaderEpoch, Offset, PartitionIndex, TRANSACTIONS_TOPIC, TimestampMs, TopicId, TopicName,
 };
@@ -21,10 +21,11 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, watch};
-use tokio::time::Instant;
 
 /// How often the work looks at the logs that have changed.
 const TICK: Duration = Duration::from_secs(1);
+/// A failing store fails for all partitions, which share one log line in this time.
+const LOG_PAUSE: Duration = Duration::from_secs(30);
 
 pub(super) type Key = (TopicId, PartitionIndex);
 
@@ -69,8 +70,7 @@ pub(super) struct Context {
     pub(super) ends_fixed: Notify,
     pub(super) metadata_checked_at: Mutex<Option<TimestampMs>>,
     pub(super) statuses: Mutex<HashMap<Key, Status>>,
-    /// When a failed request was last logged for any partition.
-    pub(super) logged_at: Mutex<Option<Instant>>,
+    pub(super) failed_requests: Mutex<RepeatedErrors>,
     pub(super) rates: Mutex<Rates>,
     pub(super) upload_memory: UploadMemory,
     pub(super) upload_throttle: Throttle,
@@ -166,7 +166,7 @@ impl Context {
             ends_fixed: Notify::new(),
             metadata_checked_at: Mutex::default(),
             statuses: Mutex::default(),
-            logged_at: Mutex::default(),
+            failed_requests: Mutex::new(RepeatedErrors::every(LOG_PAUSE)),
             rates: Mutex::default(),
             upload_memory: UploadMemory::new(config.max_memory.transfer_bytes()),
             upload_throttle: Throttle::default(),

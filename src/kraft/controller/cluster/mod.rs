@@ -30,9 +30,10 @@ mod sessions;
 mod tests;
 
 use super::{Controller, Decided, Decision, Error, MIN_INSYNC_REPLICAS, broker, limits};
-use crate::membership::{IsrExit, RepeatedErrors};
+use crate::membership::IsrExit;
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Feature};
+use crate::runtime::RepeatedErrors;
 use crate::runtime::logging::info;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TimestampMs};
 use crate::wire::ErrorCode;

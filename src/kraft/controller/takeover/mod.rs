@@ -16,9 +16,10 @@ mod copy;
 mod follower;
 
 use crate::client::Settings;
-use crate::membership::{LogReader, RepeatedErrors};
+use crate::membership::LogReader;
 use crate::metadata::records::MetadataRecord;
 use crate::quorum::{Change, Quorum, Voter};
+use crate::runtime::RepeatedErrors;
 use crate::runtime::logging::{info, warn};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs};
 use bytes::Bytes;

@@ -16,8 +16,6 @@ use tokio::time::Instant;
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// A transient failure is a problem after this time.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// A failing store fails for all partitions, which share one log line in this time.
-const LOG_PAUSE: Duration = Duration::from_secs(30);
 
 impl Session {
     /// A backup alone waits for its interval.
@@ -280,9 +278,7 @@ impl Session {
         let problem = problem.or_else(|| self.sweep.as_ref()?.problem.clone());
         self.update_status(|status| status.problem.clone_from(&problem));
         let Some(error) = problem else { return };
-        let mut logged_at = self.cx.logged_at.lock();
-        if logged_at.is_none_or(|at| at.elapsed() > LOG_PAUSE) {
-            *logged_at = Some(Instant::now());
+        if self.cx.failed_requests.lock().is_due() {
             let TopicPartition { topic, partition } = self.partition.topic_partition();
             warn!(%topic, %partition, %error, "could not use the bucket; `klamm tier status` lists all affected topics");
         }
