@@ -22,8 +22,8 @@ pub struct IsoTime {
     pub nanos: i128,
     /// Whether the text has a time of day.
     pub has_time: bool,
-    /// Whether the text has an offset or `Z`.
-    pub has_offset: bool,
+    /// How far its zone is ahead of UTC, if the text has an offset or `Z`.
+    pub offset_seconds: Option<i32>,
 }
 
 impl IsoTime {
@@ -31,22 +31,21 @@ impl IsoTime {
     pub fn parse(text: &str) -> Option<IsoTime> {
         // Only digits are an offset or milliseconds, rather than a date.
         text.get(..5).filter(|year| year.ends_with('-'))?;
-        let text = normalized(text);
-        let pieces = Pieces::parse(&text).ok()?;
-        let offset = pieces.to_numeric_offset();
-        if pieces.time_zone_annotation().is_some() && offset.is_none() {
+        let pieces = Pieces::parse(text).ok()?;
+        let offset_seconds = pieces.to_numeric_offset().map(|offset| offset.seconds());
+        if pieces.time_zone_annotation().is_some() && offset_seconds.is_none() {
             return None;
         }
         // jiff accepts up to 25:59, RFC 3339 only 23:59.
-        if offset.is_some_and(|offset| offset.seconds().abs() >= SECONDS_PER_DAY) {
+        if offset_seconds.is_some_and(|seconds| seconds.abs() >= SECONDS_PER_DAY) {
             return None;
         }
         let local = DateTime::from_parts(pieces.date(), pieces.time().unwrap_or(Time::midnight()));
-        let ahead = SignedDuration::new(offset.map_or(0, |offset| i64::from(offset.seconds())), 0);
+        let ahead = SignedDuration::new(offset_seconds.unwrap_or(0).into(), 0);
         Some(IsoTime {
             nanos: local.duration_since(EPOCH).as_nanos() - ahead.as_nanos(),
             has_time: pieces.time().is_some(),
-            has_offset: offset.is_some(),
+            offset_seconds,
         })
     }
 
@@ -63,20 +62,6 @@ impl IsoTime {
     }
 }
 
-/// Removes what jiff refuses although it is clear: `Z` after a date, a point without digits, and digits beyond nanoseconds.
-fn normalized(text: &str) -> String {
-    if let Some(date) = text.strip_suffix('Z').filter(|date| date.len() == "2026-12-24".len()) {
-        return date.to_owned();
-    }
-    let Some((second, fraction)) = text.split_once('.').filter(|(time, _)| time.len() == "2026-12-24T18:30:00".len())
-    else {
-        return text.to_owned();
-    };
-    let offset = fraction.trim_start_matches(|c: char| c.is_ascii_digit());
-    let digits = &fraction[..fraction.len() - offset.len()];
-    format!("{second}.{digits:0<9.9}{offset}")
-}
-
 /// Parses a time such as `2026-12-24 18:30`, which is in UTC unless it has an offset, or an age such as `15min`.
 ///
 /// Times before 1970 become 0, because negative timestamps have special meanings in the protocol.
@@ -91,12 +76,9 @@ pub fn moment(text: &str, now: TimestampMs) -> Option<TimestampMs> {
 /// Parses a time such as `10:15` or `9:30:00+02:00` on the date of `day`. Both are in UTC, unless the text has an offset.
 pub fn time_of_day(text: &str, day: TimestampMs) -> Option<TimestampMs> {
     let (hour, rest) = text.split_once(':').filter(|(hour, _)| matches!(hour.len(), 1 | 2))?;
-    let on_first_day = |rest: &str| {
-        let time = IsoTime::parse(&format!("1970-01-01T{hour:0>2}:{rest}"))?;
-        i64::try_from(time.nanos / NANOS_PER_MILLISECOND).ok()
-    };
-    let utc = on_first_day(rest)?;
-    let ahead = on_first_day(rest.split(['+', '-']).next()?)? - utc;
+    let on_first_day = IsoTime::parse(&format!("1970-01-01T{hour:0>2}:{rest}"))?;
+    let utc = i64::try_from(on_first_day.nanos / NANOS_PER_MILLISECOND).ok()?;
+    let ahead = i64::from(on_first_day.offset_seconds.unwrap_or(0)) * 1000;
     let days = day.0.checked_add(ahead)? / MILLISECONDS_PER_DAY;
     Some(TimestampMs((days * MILLISECONDS_PER_DAY).checked_add(utc)?.max(0)))
 }
@@ -151,11 +133,16 @@ mod tests {
     }
 
     #[test]
+    fn times_outside_of_iso_8601_or_finer_than_nanoseconds_are_refused() {
+        for text in ["2026-12-24Z", "2026-12-24T18:30:00.Z", "2026-12-24T20:30:00.1239999999+02:00"] {
+            assert_eq!(IsoTime::parse(text), None, "{text}");
+        }
+    }
+
+    #[test]
     fn lenient_spellings_are_accepted() {
         let at = |text| moment(text, TimestampMs(1_800_000_000_000)).unwrap().0;
-        assert_eq!(at("2026-12-24Z"), at("2026-12-24"));
-        assert_eq!(at("2026-12-24T18:30:00.Z"), at("2026-12-24T18:30"));
-        assert_eq!(at("2026-12-24T20:30:00.1239999999+02:00"), at("2026-12-24T18:30") + 123);
+        assert_eq!(at("2026-12-24T20:30:00.123999999+02:00"), at("2026-12-24T18:30") + 123);
         assert_eq!([at("1.5d"), at("1M")], [at("36h"), at("2630016s")]);
     }
 

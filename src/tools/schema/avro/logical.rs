@@ -73,7 +73,7 @@ impl TimeUnit {
         let time = IsoTime::parse(text).filter(|time| match self {
             TimeUnit::Days => !time.has_time,
             TimeUnit::Utc(_) => time.has_time,
-            TimeUnit::Local(_) => time.has_time && !time.has_offset,
+            TimeUnit::Local(_) => time.has_time && time.offset_seconds.is_none(),
         })?;
         i64::try_from(time.nanos.div_euclid(self.nanos())).ok()
     }
