@@ -5,6 +5,7 @@ use super::output::secrets::{HIDDEN, is_secret};
 use super::output::{Output, Table, cells, report_done};
 use super::{ConnectionOptions, Failure, printable, units, usage, with_cluster};
 use crate::client::{Cluster, Destination, Error, Refused, check, text};
+use crate::types::text::compact_duration;
 use crate::wire::ErrorCode;
 use clap::{Args, ValueEnum};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -370,7 +371,7 @@ async fn report_retention(cluster: &mut Cluster, group: &str) {
     }
     for topic in topics {
         if let Some(time) = retention(cluster, &topic).await {
-            eprintln!("klamm: topic {topic} keeps records for {}: {CONSEQUENCE}", units::time(time));
+            eprintln!("klamm: topic {topic} keeps records for {}: {CONSEQUENCE}", compact_duration(time));
         }
     }
 }

@@ -1,13 +1,8 @@
-//! Values with units: `retention.ms=7d` in settings, and `67 GiB` in tables.
+//! Settings with units, such as `retention.ms=7d`, in arguments and tables.
 //!
 //! Invariant: a value that has no unit, or belongs to a setting without one, is passed on unchanged. The broker validates it.
 
-use klamm_config::{Unit, can_be_unlimited, to_number};
-use std::time::Duration;
-
-const TIME_UNITS: [(u64, &str); 4] = [(86_400, "d"), (3600, "h"), (60, "min"), (1, "s")];
-const SIZE_UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-const RATE_UNITS: [&str; 7] = ["B/s", "kB/s", "MB/s", "GB/s", "TB/s", "PB/s", "EB/s"];
+use klamm_config::{to_number, with_unit};
 
 /// `NAME=VALUE` with the value converted by [`to_number`], if it has a unit.
 pub(super) fn without_unit(setting: &str) -> String {
@@ -18,51 +13,10 @@ pub(super) fn without_unit(setting: &str) -> String {
 
 /// The value of a setting with its unit. If that is rounded, the exact number comes first. `None` if there is no unit.
 pub(super) fn readable_setting(name: &str, value: &str) -> Option<String> {
-    let unit = Unit::for_setting(name)?;
     let number: i64 = value.strip_suffix(".0").unwrap_or(value).parse().ok()?;
-    let text = match (unit, u64::try_from(number)) {
-        (Unit::Time(_), _) if number == -1 && can_be_unlimited(name) => return Some("forever".into()),
-        (_, _) if number == -1 && can_be_unlimited(name) => return Some("unlimited".into()),
-        (_, _) if number == i64::MAX => return to_number(name, "unlimited").map(|_| "unlimited".into()),
-        (_, Err(_) | Ok(0)) => return None,
-        (Unit::Time(unit), Ok(count)) => time(Duration::from_millis(count.checked_mul(unit.as_millis() as u64)?)),
-        (Unit::Bytes, Ok(count)) => {
-            let decimal = scaled(count, 1000.0, &RATE_UNITS).replace("/s", "");
-            let is_exact = |text: &String| to_number(name, text) == Some(number.to_string());
-            [size(count), decimal].into_iter().find(is_exact).unwrap_or_else(|| size(count))
-        }
-        (Unit::BytesPerSecond, Ok(count)) => scaled(count, 1000.0, &RATE_UNITS),
-    };
-    Some(if to_number(name, &text) == Some(number.to_string()) { text } else { format!("{number} ({text})") })
-}
-
-/// A size such as `67 GiB`.
-pub(super) fn size(bytes: u64) -> String {
-    scaled(bytes, 1024.0, &SIZE_UNITS)
-}
-
-fn scaled(number: u64, step: f64, units: &[&str; 7]) -> String {
-    let mut number = number as f64;
-    let mut unit = 0;
-    while number.round() >= step && unit + 1 < units.len() {
-        (number, unit) = (number / step, unit + 1);
-    }
-    let digits = format!("{number:.*}", usize::from(number < 10.0));
-    format!("{} {}", digits.strip_suffix(".0").unwrap_or(&digits), units[unit])
-}
-
-/// A time in its two largest units, such as `2h 5min`.
-pub(super) fn time(time: Duration) -> String {
-    let seconds = time.as_secs();
-    let Some(at) = TIME_UNITS.iter().position(|(length, _)| seconds >= *length) else {
-        return if time.is_zero() { "0s".into() } else { format!("{}ms", time.as_millis()) };
-    };
-    let (length, name) = TIME_UNITS[at];
-    let rest = TIME_UNITS.get(at + 1).map(|(next, name)| (seconds % length / next, name));
-    match rest {
-        Some((rest @ 1.., next)) => format!("{}{name} {rest}{next}", seconds / length),
-        Some(_) | None => format!("{}{name}", seconds / length),
-    }
+    let text = with_unit(name, number)?;
+    let is_exact = number == i64::MAX || to_number(name, &text) == Some(number.to_string());
+    Some(if is_exact { text } else { format!("{number} ({text})") })
 }
 
 #[cfg(test)]
@@ -126,7 +80,5 @@ mod tests {
             assert_eq!(readable_setting(name, value).as_deref(), Some(expected));
         }
         assert_eq!(readable_setting("local.retention.ms", "-2"), None);
-        assert_eq!([size(0), size(1536), size(67 << 30), size((1 << 20) - 1)], ["0 B", "1.5 KiB", "67 GiB", "1 MiB"]);
-        assert_eq!([0, 250, 7_500_000].map(|ms| time(Duration::from_millis(ms))), ["0s", "250ms", "2h 5min"]);
     }
 }

@@ -82,5 +82,5 @@ pub use tables::names::{is_known_name, refusal_of_broker_setting, unknown_name};
 pub use tables::native_table::KEYS as NATIVE_KEYS;
 pub use tables::setting::{Disposition, Setting, Update, Visibility};
 pub use tables::topic_table::SETTINGS as TOPIC_SETTINGS;
-pub use tables::units::{Unit, can_be_unlimited, to_number, unit_hint, without_unit};
+pub use tables::units::{Unit, to_number, unit_hint, with_unit, without_unit};
 pub use tables::value::Kind;

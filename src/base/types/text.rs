@@ -5,6 +5,9 @@ use bytesize::ByteSize;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::time::Duration;
 
+/// With their milliseconds.
+const TIME_UNITS: [(u128, &str); 5] = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s"), (1, "ms")];
+
 /// A number with thousands separators: `12,345`.
 pub fn count(number: impl TryInto<i64>) -> String {
     let number = number.try_into().unwrap_or(i64::MAX);
@@ -39,22 +42,41 @@ pub fn name(name: &str) -> String {
     if name.trim().is_empty() { "(empty name)".into() } else { visible(name) }
 }
 
-/// A size in binary units: `1.2 MiB`.
+/// A size in binary units: `1.2 MiB`, `67 GiB`.
 pub fn bytes(number: u64) -> String {
-    ByteSize(number).display().iec().to_string()
+    ByteSize(number).display().iec().to_string().replace(".0 ", " ")
 }
 
-/// A duration in its largest suitable unit: `5 min`.
+/// A size in decimal units, which are usual for rates: `50 MB`.
+pub fn decimal_bytes(number: u64) -> String {
+    ByteSize(number).display().si().to_string().replace(".0 ", " ")
+}
+
+/// A duration in its two largest units, as flags and settings take it: `2h 5min`.
+///
+/// `humantime` would write `7days`, and longer times in months of an average length.
+pub fn compact_duration(time: Duration) -> String {
+    let mut rest = time.as_millis();
+    let parts = TIME_UNITS.into_iter().map(|(length, unit)| {
+        let number = rest / length;
+        rest %= length;
+        (number > 0).then(|| format!("{number}{unit}"))
+    });
+    let largest = Vec::from_iter(parts.skip_while(Option::is_none).take(2).flatten());
+    if largest.is_empty() { "0s".into() } else { largest.join(" ") }
+}
+
+/// A rough duration for a sentence, in its largest suitable unit: `5 min`.
 pub fn duration(time: Duration) -> String {
-    const UNITS: [(u64, &str); 4] = [(86_400, "d"), (3600, "h"), (60, "min"), (1, "s")];
     if (1..10).contains(&time.as_secs()) {
         return format!("{:.1} s", time.as_secs_f64());
     }
-    match UNITS.iter().find(|(seconds, _)| time.as_secs() >= 2 * seconds) {
-        Some((seconds, unit)) => format!("{} {unit}", time.as_secs() / seconds),
-        None if time.as_millis() >= 10 => format!("{} ms", time.as_millis()),
-        None => format!("{:.1} ms", time.as_secs_f64() * 1000.0),
+    if time.as_millis() < 10 {
+        return format!("{:.1} ms", time.as_secs_f64() * 1000.0);
     }
+    let suitable = TIME_UNITS.into_iter().find(|(length, _)| time.as_millis() >= 2 * length);
+    let (length, unit) = suitable.expect("the time has at least 10 ms");
+    format!("{} {unit}", time.as_millis() / length)
 }
 
 /// The items of a list, separated by commas.
@@ -128,6 +150,13 @@ mod tests {
         assert_eq!([count(999), count(1000), count(1_234_567)], ["999", "1,000", "1,234,567"]);
         assert_eq!([0, 1, 1200].map(|number| counted(number, "record")), ["0 records", "1 record", "1,200 records"]);
         assert_eq!([1, 1200].map(|number| plural(number, "record")), ["1 record", "1200 records"]);
+    }
+
+    #[test]
+    fn sizes_and_times_have_no_needless_zeros() {
+        assert_eq!([0, 1536, 67 << 30, (1 << 20) - 1].map(bytes), ["0 B", "1.5 KiB", "67 GiB", "1 MiB"]);
+        let times = [0, 250, 1500, 7_500_000, 86_460_000].map(Duration::from_millis);
+        assert_eq!(times.map(compact_duration), ["0s", "250ms", "1s 500ms", "2h 5min", "1d"]);
     }
 
     #[test]

@@ -5,7 +5,8 @@ use crate::client_metrics::{check_patterns, metric_names};
 use crate::output::report_done;
 use crate::settings::{ResourceType, send_changes, settings_of};
 use crate::types::parse_duration;
-use crate::{ClusterCommand, Failure, units, usage, with_cluster};
+use crate::types::text::compact_duration;
+use crate::{ClusterCommand, Failure, usage, with_cluster};
 use clap::Subcommand;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -74,7 +75,7 @@ async fn subscribe(cluster: &mut Cluster, name: &str, interval: Duration, patter
     ];
     send_changes(cluster, ResourceType::ClientMetrics, name, &changes).await?;
     let clients = if patterns.is_empty() { "all clients" } else { "matching clients" };
-    report_done(format_args!("subscribed {name}: {clients} report every {}", units::time(interval)));
+    report_done(format_args!("subscribed {name}: {clients} report every {}", compact_duration(interval)));
     Ok(())
 }
 

@@ -8,7 +8,7 @@ use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
 use crate::output::{Output, Table, cells};
 use crate::tools::balance::{Goals, Move, Overview, plan};
 use crate::types::parse_duration;
-use crate::types::text::plural;
+use crate::types::text::{compact_duration, decimal_bytes, plural};
 use crate::{Confirmation, FAILED, Failure, usage};
 use bytesize::ByteSize;
 use clap::Args;
@@ -52,7 +52,7 @@ pub async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -
     };
     loop {
         if let Err(failure) = once(cluster, arguments, output).await {
-            eprintln!("klamm: {failure}. Trying again in {}", humantime::format_duration(interval));
+            eprintln!("klamm: {failure}. Trying again in {}", compact_duration(interval));
         }
         sleep(interval).await;
     }
@@ -250,8 +250,8 @@ pub(super) fn cost(overview: &Overview, moves: &[Move], throttle: ByteSize) -> S
     let seconds = overview.brokers.keys().map(traffic).max().unwrap_or(0).div_ceil(throttle.0);
     format!(
         "Copying {} at {}/s takes about {}.",
-        ByteSize(moves.iter().map(|one| one.bytes).sum()).display().si(),
-        throttle.display().si(),
-        humantime::format_duration(Duration::from_secs(seconds))
+        decimal_bytes(moves.iter().map(|one| one.bytes).sum()),
+        decimal_bytes(throttle.0),
+        compact_duration(Duration::from_secs(seconds))
     )
 }

@@ -2,7 +2,8 @@
 
 use super::position::now;
 use crate::client::Cluster;
-use crate::{settings, units};
+use crate::settings;
+use crate::types::text::compact_duration;
 use std::cell::OnceCell;
 use std::ops::Range;
 use std::time::Duration;
@@ -60,7 +61,7 @@ impl TimestampCheck {
             eprintln!(
                 "klamm: warning: records are older than the topic's retention of {}, which can delete them at once; to keep them, \
                  run: klamm topic alter {} retention.ms=-1",
-                units::time(kept),
+                compact_duration(kept),
                 self.topic
             );
         }

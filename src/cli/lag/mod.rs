@@ -12,7 +12,7 @@ use super::connection::offline::{await_group_coordinators, check_coordinator, mi
 use super::input::position;
 use super::output::group_lag::{add_times_if_allowed, check_exists, diagnosis, report, seconds};
 use super::output::{Output, Table, cells, share_group};
-use super::{ConnectionOptions, FAILED, Failure, printable, units, with_cluster};
+use super::{ConnectionOptions, FAILED, Failure, printable, with_cluster};
 use crate::client::admin::{Admin, Group, GroupLag, PartitionLag, ShareStatuses, Task};
 use crate::tools::diagnosis::{Remark, Weight};
 use crate::types::text;
@@ -109,7 +109,7 @@ impl Limit {
             ),
             Limit::Time(max) => {
                 let lag = Duration::from_secs(group.seconds()?);
-                ((lag > max).then(|| units::time(lag))?, units::time(max))
+                ((lag > max).then(|| text::compact_duration(lag))?, text::compact_duration(max))
             }
         };
         Some(format!("group {} is {lag} behind, which exceeds the limit of {max}", group.lag.id))
@@ -352,7 +352,7 @@ async fn follow_up(admin: &Admin, all: &[Reading], trends: &mut Trends) -> Resul
         writeln!(out, "{}: no members", printable(&group.lag.id))?;
     }
     if !running.is_empty() {
-        write!(out, "measuring the trend for up to {}…", units::time(MEASURING_TIME_MAX))?;
+        write!(out, "measuring the trend for up to {}…", text::compact_duration(MEASURING_TIME_MAX))?;
         out.flush()?;
         trends.measure(admin, running.iter().map(|group| group.lag.id.clone()).collect()).await?;
         // Moves to the start of the line and clears it.

@@ -4,7 +4,6 @@
 //! were taken right after a commit.
 
 use crate::types::text;
-use crate::units;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -105,7 +104,7 @@ impl Trend {
             Direction::Growing => format!("{name} by {rate} records/s"),
             Direction::Shrinking => {
                 let left = Duration::from_secs((self.lag as f64 / speed).ceil() as u64);
-                format!("{name} by {rate} records/s, caught up in {}", units::time(left))
+                format!("{name} by {rate} records/s, caught up in {}", text::compact_duration(left))
             }
         }
     }

@@ -9,7 +9,8 @@ use crate::client::Cluster;
 use crate::client::admin::SettingChanges;
 use crate::output::{Output, Table, cells};
 use crate::types::parse_duration;
-use crate::{Confirmation, FAILED, Failure, printable, units, usage};
+use crate::types::text::compact_duration;
+use crate::{Confirmation, FAILED, Failure, printable, usage};
 use clap::Args;
 use klamm_config::{MirrorState, Mirrored};
 use klamm_services::mirror::report::{GroupState, TopicReport, TopicState, invalid_setting};
@@ -282,7 +283,7 @@ async fn wait(
             return true;
         };
         if began.elapsed() >= arguments.timeout {
-            eprintln!("klamm: gave up after {}: {}", units::time(arguments.timeout), printable(reason));
+            eprintln!("klamm: gave up after {}: {}", compact_duration(arguments.timeout), printable(reason));
             return false;
         }
         if shown_at.elapsed() >= PROGRESS_INTERVAL {

@@ -111,8 +111,10 @@ impl Table {
         match self.columns[at] {
             // The column before it has the name of a setting or a quota.
             "value" => units::readable_setting(cells.get(at.checked_sub(1)?)?.as_str()?, &cell(&cells[at])),
-            name if name.ends_with("bytes") => cells[at].as_u64().map(units::size),
-            name if name.ends_with(" seconds") => cells[at].as_u64().map(Duration::from_secs).map(units::time),
+            name if name.ends_with("bytes") => cells[at].as_u64().map(text::bytes),
+            name if name.ends_with(" seconds") => {
+                cells[at].as_u64().map(Duration::from_secs).map(text::compact_duration)
+            }
             name if COUNTS.contains(&name) => cells[at].as_u64().map(text::count),
             _ => None,
         }

@@ -1,7 +1,7 @@
 //! Renders what Klamm's brokers report about share groups, for `klamm group describe` and `klamm lag`.
 
 use super::Table;
-use crate::units;
+use crate::types::text::compact_duration;
 use crate::wire::share_status::ShareStatus;
 
 /// Adds the numbers of Klamm's brokers to a table. Each row has the sums of its statuses.
@@ -23,7 +23,7 @@ pub(crate) fn explain(status: &ShareStatus, now_ms: i64) -> Option<String> {
     let due = status.next_due_ms.and_then(|due| u64::try_from(due - now_ms).ok()).map(std::time::Duration::from_millis);
     let parts = [
         status.oldest.as_ref().map(ToString::to_string),
-        due.map(|wait| format!("the next waiting record is due in {}", units::time(wait))),
+        due.map(|wait| format!("the next waiting record is due in {}", compact_duration(wait))),
         status.dead_letter_error.clone(),
         status.delay_exceeds_retention.then(|| "retention can delete a delayed record before it is due".to_owned()),
     ];

@@ -2,8 +2,9 @@
 
 use crate::client::Cluster;
 use crate::input::position;
+use crate::settings;
+use crate::types::text::compact_duration;
 use crate::types::{TimestampMs, moment, parse_duration};
-use crate::{settings, units};
 use clap::Args;
 use std::time::Duration;
 
@@ -65,7 +66,7 @@ impl DeliveryOptions {
         {
             eprintln!(
                 "klamm: topic {topic} keeps records for {}, so it can delete these before they are due",
-                units::time(kept)
+                compact_duration(kept)
             );
         }
     }

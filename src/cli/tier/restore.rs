@@ -6,8 +6,8 @@ use crate::input::position::parse_time;
 use crate::output::{Output, Table, cells};
 use crate::remote::Store;
 use crate::runtime::Clock;
+use crate::types::text::bytes;
 use crate::types::{BrokerId, IsoTime, TimestampMs};
-use crate::units::size;
 use crate::{ConnectionOptions, Failure, printable, run_to_end, usage, with_cluster};
 use clap::Args;
 use klamm_services::tier::query::gather;
@@ -159,7 +159,7 @@ async fn restore(url: &str, directory: &Path, arguments: &Arguments) -> Result<E
         is_partial: *partial,
         tiers_all: *tiered,
         without,
-        announce: &|needed, free| eprintln!("klamm: the restore needs {}; the disk has {}", size(needed), size(free)),
+        announce: &|needed, free| eprintln!("klamm: the restore needs {}; the disk has {}", bytes(needed), bytes(free)),
         state: arguments.state(),
     };
     let Restored { topics, losses, notes } = restore.run().await?;

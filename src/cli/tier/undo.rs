@@ -12,8 +12,8 @@ use crate::kraft::rebuild::KEEPS_ALL;
 use crate::output::{Output, Table, cells};
 use crate::runtime::Clock;
 use crate::topic::create::{NewTopic, TIMEOUT_MS, create, preview};
+use crate::types::text::bytes;
 use crate::types::{Offset, TopicId, is_internal};
-use crate::units::size;
 use crate::wire::ErrorCode;
 use crate::{FAILED, Failure, printable, usage};
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -47,7 +47,7 @@ impl Undo<'_> {
         }
         eprintln!(
             "klamm: restoring {} to {name}. After an interruption, repeat the command",
-            size(stored.partitions.iter().map(|one| one.bytes).sum())
+            bytes(stored.partitions.iter().map(|one| one.bytes).sum())
         );
         let fills = (0..).zip(&stored.partitions).map(|(index, partition)| self.fill(cluster, index, partition));
         stream::iter(fills).buffer_unordered(PARTITIONS_AT_ONCE).try_collect::<()>().await?;

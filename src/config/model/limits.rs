@@ -3,7 +3,7 @@
 //! Invariant: a memory limit only lowers defaults, and a value that the user has set wins.
 
 use crate::tables::units;
-use bytesize::ByteSize;
+use crate::types::text;
 
 const MIB: u64 = 1 << 20;
 
@@ -106,7 +106,7 @@ impl MaxMemory {
         let limit = self.bytes().filter(|limit| u64::from(request_bytes_max) > limit / 2)?;
         Some(format!(
             "one request of the allowed size can exhaust the memory limit of {}: set socket.request.max.bytes={}, or less",
-            ByteSize(limit),
+            text::bytes(limit),
             limit / 2
         ))
     }

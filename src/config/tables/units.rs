@@ -1,7 +1,7 @@
-//! Parses the sizes and durations of Klamm's own keys, and those that users type for Kafka's settings.
+//! Parses the sizes and durations of Klamm's own keys, and converts Kafka's settings between numbers and values with units.
 
 use super::{broker_table, topic_table};
-use crate::types::parse_duration;
+use crate::types::{parse_duration, text};
 use std::time::Duration;
 
 /// Milliseconds of a duration such as `"7d"`, `"12h"` or `"1h 30m"`.
@@ -69,7 +69,7 @@ impl Unit {
 }
 
 /// Whether −1 means that the setting sets no limit.
-pub fn can_be_unlimited(name: &str) -> bool {
+fn can_be_unlimited(name: &str) -> bool {
     name.trim_start_matches("log.").starts_with("retention.")
 }
 
@@ -96,12 +96,33 @@ pub fn to_number(name: &str, value: &str) -> Option<String> {
     let number = match unit {
         Unit::Time(unit) => {
             let nanos = parse_duration(value).ok()?.as_nanos();
-            nanos.is_multiple_of(unit.as_nanos()).then(|| nanos / unit.as_nanos())?
+            i64::try_from(nanos / unit.as_nanos()).ok().filter(|_| nanos.is_multiple_of(unit.as_nanos()))
         }
-        Unit::Bytes => value.parse::<bytesize::ByteSize>().ok()?.0.into(),
-        Unit::BytesPerSecond => value.strip_suffix("/s").unwrap_or(value).parse::<bytesize::ByteSize>().ok()?.0.into(),
+        Unit::Bytes => bytes(value).ok(),
+        Unit::BytesPerSecond => bytes(value.strip_suffix("/s").unwrap_or(value)).ok(),
     };
-    i64::try_from(number).ok().map(|number| number.to_string())
+    number.map(|number| number.to_string())
+}
+
+/// The number of the setting `name` with its unit, possibly rounded: `7d`, `1 GiB` or `unlimited`. `None` if it has no unit.
+pub fn with_unit(name: &str, number: i64) -> Option<String> {
+    let unit = Unit::for_setting(name)?;
+    if number == -1 && can_be_unlimited(name) {
+        return Some(if matches!(unit, Unit::Time(_)) { "forever" } else { "unlimited" }.into());
+    }
+    if number == i64::MAX {
+        return unlimited(name).map(|_| "unlimited".into());
+    }
+    let count = u64::try_from(number).ok().filter(|count| *count > 0)?;
+    Some(match unit {
+        Unit::Time(unit) => text::compact_duration(Duration::from_millis(count.checked_mul(unit.as_millis() as u64)?)),
+        Unit::Bytes => {
+            let exact =
+                [text::bytes(count), text::decimal_bytes(count)].into_iter().find(|size| bytes(size) == Ok(number));
+            exact.unwrap_or_else(|| text::bytes(count))
+        }
+        Unit::BytesPerSecond => text::decimal_bytes(count) + "/s",
+    })
 }
 
 /// Says what the setting takes, if `value` is neither a number nor has a valid unit.

@@ -2,15 +2,13 @@
 
 use super::html::layout::{Head, Section, Tone, badge, empty, live, name_filter};
 use super::html::table::{Column, table};
-use super::html::text::bytes;
 use super::page::Page;
 use super::request::PageRequest;
-use crate::config::{ConfigEntry, ConfigSource, broker_entries};
+use crate::config::{ConfigEntry, ConfigSource, broker_entries, with_unit};
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use maud::{Html, html};
 use serde::Serialize;
-use std::time::Duration;
 
 pub(super) const COLUMNS: [Column; 3] = [Column::text("Setting"), Column::text("Value"), Column::text("Source")];
 
@@ -64,18 +62,7 @@ impl Setting {
 
     /// The value with a unit, if it is a time or a size.
     pub(super) fn readable(&self) -> Option<String> {
-        let number = self.value.as_ref()?.parse::<i64>().ok()?;
-        let is_time = self.name.ends_with(".ms");
-        match number {
-            _ if !is_time && !self.name.ends_with(".bytes") => None,
-            i64::MAX => Some("no limit".into()),
-            -1 if self.name.contains("retention") => Some("no limit".into()),
-            ..1000 => None,
-            // Longer times would be written in months and years of an average length.
-            _ if is_time && number % 86_400_000 == 0 => Some(format!("{} d", number / 86_400_000)),
-            _ if is_time => Some(humantime::format_duration(Duration::from_millis(number.unsigned_abs())).to_string()),
-            _ => Some(bytes(number.unsigned_abs())),
-        }
+        with_unit(self.name, self.value.as_ref()?.parse().ok()?)
     }
 
     pub(super) fn render_value(&self) -> Html {

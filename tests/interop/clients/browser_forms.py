@@ -166,7 +166,7 @@ def a_topic_is_created_changed_and_deleted() -> None:
     PAGE.submit("retention.ms", value="-5")
     assert "at least -1" in PAGE.error("value") and PAGE.value("[id='retention.ms'] [name=value]") == "-5"
     PAGE.submit("retention.ms", value="3d")
-    assert setting(topic, "retention.ms") == "259200000" and PAGE.texts("[id='retention.ms'] :is(.saved, .note, .badge)") == ["3 d", "Saved", "this topic"]
+    assert setting(topic, "retention.ms") == "259200000" and PAGE.texts("[id='retention.ms'] :is(.saved, .note, .badge)") == ["3d", "Saved", "this topic"]
     PAGE.submit("retention.ms", "[name=reset]")
     PAGE.submit("compression.type", value="zstd")
     assert (setting(topic, "retention.ms"), setting(topic, "compression.type")) == ("604800000", "zstd")

@@ -14,6 +14,7 @@ use crate::client::{Connection, Error, Settings, address, check, open_socket, qu
 use crate::cluster::nodes::{partition_states, setting_request};
 use crate::tools::balance::{BrokerFault, PartitionState, QuorumResponse, Survey};
 use crate::tools::health::Examination;
+use crate::types::text::compact_duration;
 use crate::wire::{ErrorCode, failed_links, founding, refused_leads};
 use futures_util::future::{join, join_all, select_ok};
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
@@ -354,7 +355,7 @@ async fn converse<T>(
 ) -> Result<T, Error> {
     let done = timeout(settings.timeout, async { requests(&mut Connection::open(address, settings).await?).await });
     done.await.unwrap_or_else(|_| {
-        let reason = format!("no response within {}", humantime::format_duration(settings.timeout));
+        let reason = format!("no response within {}", compact_duration(settings.timeout));
         Err(Error::Unreachable { address: address.to_owned(), reason })
     })
 }

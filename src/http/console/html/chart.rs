@@ -167,7 +167,7 @@ mod tests {
             [0.0, 2.0, 2.1, 81.0, 394_832.0].map(|peak| top(Unit::Records, peak)),
             ["2", "2", "4", "100", "400,000"]
         );
-        assert_eq!([900.0, 3e6].map(|peak| top(Unit::BytesPerSecond, peak)), ["1.0 KiB/s", "4.0 MiB/s"]);
+        assert_eq!([900.0, 3e6].map(|peak| top(Unit::BytesPerSecond, peak)), ["1 KiB/s", "4 MiB/s"]);
         assert_eq!(top(Unit::Milliseconds, 0.13), "0.20 ms");
     }
 
