@@ -65,7 +65,7 @@ impl Parsed {
         let has_edition = || references.iter().map(|(_, text)| &**text).chain([text]).any(protobuf::has_edition);
         match format {
             _ if text.trim().is_empty() => Err("it is empty".into()),
-            "AVRO" => avro::Schema::parse(text, references).map(Parsed::Avro),
+            "AVRO" => avro::Schema::parse_for_registry(text, references).map(Parsed::Avro),
             "PROTOBUF" if has_edition() => Ok(Parsed::Edition(text.into())),
             "PROTOBUF" => protobuf::Schema::parse(text, references).map(Parsed::Protobuf),
             "JSON" => json::Schema::parse(text, references).map(Parsed::Json),
@@ -76,7 +76,7 @@ impl Parsed {
     /// The checks that only a new schema must pass. Other registries may have stored worse ones.
     pub(crate) fn check(&self, defaults: Defaults) -> Result<(), Error> {
         let checked = match self {
-            Parsed::Avro(schema) => schema.check(defaults),
+            Parsed::Avro(schema) => avro::check(schema, defaults),
             Parsed::Json(schema) => schema.check(),
             Parsed::Protobuf(_) => Ok(()),
             Parsed::Edition(_) => Err("it or an import has a Protobuf edition, which Klamm can neither compare nor \
@@ -88,7 +88,7 @@ impl Parsed {
 
     pub(crate) fn print(&self, form: Form) -> String {
         match self {
-            Parsed::Avro(schema) => schema.print(form),
+            Parsed::Avro(schema) => avro::print(schema, form),
             Parsed::Protobuf(schema) => schema.print(form),
             Parsed::Edition(text) => text.clone(),
             Parsed::Json(schema) => schema.print(form),
@@ -105,7 +105,7 @@ impl Parsed {
     pub(crate) fn forms(&self) -> Forms {
         Forms([Form::Plain, Form::Normalized].map(|form| {
             let identity = match self {
-                Parsed::Avro(schema) => schema.identity(form),
+                Parsed::Avro(schema) => avro::identity(schema, form),
                 Parsed::Protobuf(schema) => schema.identity(form),
                 Parsed::Json(schema) => schema.identity(form),
                 Parsed::Edition(text) => text.clone(),
@@ -118,7 +118,7 @@ impl Parsed {
     pub(crate) fn in_other_format(&self) -> Result<String, Error> {
         match self {
             Parsed::Avro(schema) => {
-                schema.print_resolved().ok_or_else(|| Error::TooLarge("it is nested too deeply".into()))
+                avro::print_resolved(schema).ok_or_else(|| Error::TooLarge("it is nested too deeply".into()))
             }
             Parsed::Protobuf(schema) => Ok(schema.serialize()),
             Parsed::Edition(_) | Parsed::Json(_) => Ok(self.print(Form::Plain)),

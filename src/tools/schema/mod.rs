@@ -13,7 +13,7 @@
 //! * only `api` and `file` do I/O, and they block.
 
 mod api;
-mod avro;
+pub mod avro;
 mod built_in;
 mod codec;
 mod column;

@@ -84,6 +84,18 @@ fn avro_input_can_name_branches_and_omit_defaults() {
 }
 
 #[test]
+fn only_the_codec_takes_avro_schemas_that_java_refuses() {
+    let fixed = r#"{"type":"fixed","name":"F","size":1}"#;
+    for (schema, json, bytes) in [
+        (r#"{"type":["null","int"]}"#.to_owned(), "1", &b"\x02\x02"[..]),
+        (format!(r#"[{fixed},{{"type":"array","items":{fixed}}}]"#), r#""/w==""#, b"\0\xff"),
+    ] {
+        assert_eq!(avro_bytes(&schema, json).as_deref(), Ok(bytes), "{schema}");
+        assert!(avro::Schema::parse_for_registry(&schema, &[]).is_err(), "{schema}");
+    }
+}
+
+#[test]
 fn avro_errors_name_the_field() {
     let optional_list = r#"["null",{"type":"array","items":"int"}]"#;
     for (kind, json, expected) in [

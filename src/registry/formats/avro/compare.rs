@@ -1,8 +1,8 @@
 //! The rules of schema resolution in Avro's specification.
 
-use super::{Attributes, Body, Field, Named, Schema, Type, attribute, full_name, split_name};
 use crate::formats::{Budget, Verdict, refuse, within};
 use klamm_tools::schema::Json;
+use klamm_tools::schema::avro::{Attributes, Body, Field, Named, Schema, Type, attribute, full_name, split_name};
 use std::collections::{HashMap, HashSet};
 
 struct Comparison<'a> {
@@ -19,12 +19,12 @@ pub(in crate::formats) fn can_read(reader: &Schema, writer: &Schema, budget: &Bu
 
 impl Comparison<'_> {
     fn compare(&mut self, reader: &Type, writer: &Type) -> Verdict {
-        let (expected, found) = (self.reader.name(reader), self.writer.name(writer));
+        let (expected, found) = (self.reader.name_of(reader), self.writer.name_of(writer));
         self.budget.descend(|| match (reader, writer) {
             (_, Type::Union(branches)) => branches.iter().try_for_each(|branch| self.compare(reader, branch)),
             (Type::Union(branches), _) => {
                 self.budget.spend(branches.len());
-                let exact = branches.iter().find(|branch| self.reader.name(branch) == found);
+                let exact = branches.iter().find(|branch| self.reader.name_of(branch) == found);
                 match exact.or_else(|| branches.iter().find(|branch| self.matches(branch, writer))) {
                     Some(branch) => self.compare(branch, writer),
                     None => refuse(format!("the reader's union lacks {found}. Both schemas need that branch")),
@@ -50,9 +50,10 @@ impl Comparison<'_> {
     fn matches(&self, reader: &Type, writer: &Type) -> bool {
         match (reader, writer) {
             (Type::Primitive(reader, _), Type::Primitive(writer, _)) => {
-                let width = |name| ["int", "long", "float", "double"].iter().position(|number| number == name);
+                let (reader, writer) = (reader.name(), writer.name());
+                let width = |name| ["int", "long", "float", "double"].into_iter().position(|number| number == name);
                 let is_wider = width(writer).is_some() && width(reader) > width(writer);
-                reader == writer || is_wider || matches!((*reader, *writer), ("string", "bytes") | ("bytes", "string"))
+                reader == writer || is_wider || matches!((reader, writer), ("string", "bytes") | ("bytes", "string"))
             }
             (Type::Array(..), Type::Array(..)) | (Type::Map(..), Type::Map(..)) => true,
             (Type::Named(reader), Type::Named(writer)) => {
@@ -79,7 +80,7 @@ impl Comparison<'_> {
                     ))
                 })
             }
-            (Body::Fixed(expected), Body::Fixed(found)) if expected == found => Ok(()),
+            (Body::Fixed(expected, _), Body::Fixed(found, _)) if expected == found => Ok(()),
             _ => refuse(format!("{name} has another kind or size. Keep it, and add a field with a new type")),
         }
     }

@@ -1,9 +1,9 @@
 //! Prints an Avro schema as Java does: without blanks, with plain names for primitive types, and without repeated namespaces.
 
-use super::{Attributes, Body, Field, Named, Schema, Type, split_name};
 use crate::formats::Form;
 use crate::formats::respell_fractions;
 use klamm_tools::schema::Json;
+use klamm_tools::schema::avro::{Attributes, Body, Field, Named, Schema, Type, split_name};
 
 /// Only the types of references can nest deeper than this.
 const DEPTH_MAX: usize = 200;
@@ -19,35 +19,33 @@ struct Printer<'a> {
     is_defined: Vec<bool>,
 }
 
-impl Schema {
-    pub(in crate::formats) fn print(&self, form: Form) -> String {
-        self.print_from(self.referenced_count, form).expect("the parser has limited the depth").to_string()
-    }
+pub(in crate::formats) fn print(schema: &Schema, form: Form) -> String {
+    print_from(schema, schema.referenced_count, form).expect("the parser has limited the depth").to_string()
+}
 
-    /// With the types of its references; `None` if they nest too deeply.
-    pub(in crate::formats) fn print_resolved(&self) -> Option<String> {
-        Some(self.print_from(0, Form::Plain)?.to_string())
-    }
+/// With the types of its references; `None` if they nest too deeply.
+pub(in crate::formats) fn print_resolved(schema: &Schema) -> Option<String> {
+    Some(print_from(schema, 0, Form::Plain)?.to_string())
+}
 
-    /// A text that does not depend on what Java changes: it includes the types of references, and spells fractions in its own way.
-    pub(in crate::formats) fn identity(&self, form: Form) -> String {
-        let Some(mut json) = self.print_from(0, form) else { return self.print(form) };
-        respell_fractions(&mut json);
-        json.to_string()
-    }
+/// A text that does not depend on what Java changes: it includes the types of references, and spells fractions in its own way.
+pub(in crate::formats) fn identity(schema: &Schema, form: Form) -> String {
+    let Some(mut json) = print_from(schema, 0, form) else { return print(schema, form) };
+    respell_fractions(&mut json);
+    json.to_string()
+}
 
-    fn print_from(&self, first: usize, form: Form) -> Option<Json> {
-        let is_defined = (0..self.named.len()).map(|index| index < first).collect();
-        Printer { schema: self, form, is_defined }.print(&self.root, "", 0)
-    }
+fn print_from(schema: &Schema, first: usize, form: Form) -> Option<Json> {
+    let is_defined = (0..schema.named.len()).map(|index| index < first).collect();
+    Printer { schema, form, is_defined }.print(&schema.root, "", 0)
 }
 
 impl Printer<'_> {
     fn print(&mut self, kind: &Type, namespace: &str, depth: usize) -> Option<Json> {
         let depth = Some(depth + 1).filter(|depth| *depth < DEPTH_MAX)?;
-        let keyword = ("type", text(self.schema.name(kind)));
+        let keyword = ("type", text(self.schema.name_of(kind)));
         let (own, attributes) = match kind {
-            Type::Primitive(name, attributes) if attributes.is_empty() => return Some(text(name)),
+            Type::Primitive(primitive, attributes) if attributes.is_empty() => return Some(text(primitive.name())),
             Type::Primitive(_, attributes) => (vec![keyword], attributes),
             Type::Array(inner, attributes) => {
                 (vec![keyword, ("items", self.print(inner, namespace, depth)?)], attributes)
@@ -82,7 +80,7 @@ impl Printer<'_> {
         own.push(match body {
             Body::Record(fields) => ("fields", Json::Array(fields.iter().map(print_field).collect::<Option<_>>()?)),
             Body::Enum(symbols) => ("symbols", Json::Array(symbols.iter().map(|symbol| text(symbol)).collect())),
-            Body::Fixed(size) => ("size", Json::Number(size.to_string())),
+            Body::Fixed(size, _) => ("size", Json::Number(size.to_string())),
         });
         let mut attributes = attributes.clone();
         if let Some((_, Json::Array(aliases))) = attributes.iter_mut().find(|(key, _)| key == "aliases") {

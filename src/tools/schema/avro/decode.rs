@@ -4,7 +4,7 @@
 
 use super::encode::Trials;
 use super::logical::{Decimal, TimeUnit};
-use super::schema::{Named, Schema, Type};
+use super::schema::{Body, Named, Primitive, Schema, Type};
 use crate::schema::json::{DEPTH_MAX, JsonText, too_deep};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -60,7 +60,7 @@ impl<'a> Decoder<'a> {
 
     fn root(&mut self) -> Result<(), String> {
         let schema = self.schema;
-        if let Type::Bytes(decimal) = schema.root {
+        if let Type::Primitive(Primitive::Bytes(decimal), _) = schema.root {
             // Confluent's serializers write a schema of only bytes without their length.
             self.bytes(self.rest.len(), decimal)?;
         } else {
@@ -77,31 +77,37 @@ impl<'a> Decoder<'a> {
             return Err(too_deep());
         }
         match kind {
-            Type::Null => self.out.raw("null"),
-            Type::Boolean => match self.array()? {
-                [0] => self.out.raw("false"),
-                [1] => self.out.raw("true"),
-                [other] => Err(format!("{other} is not a boolean")),
-            },
-            Type::Int(unit) | Type::Long(unit) => self.number(*unit),
-            Type::Float => match f32::from_le_bytes(self.array()?) {
-                number if number.is_finite() => self.out.value(&number),
-                number => self.out.value(name_of_special(number.into())),
-            },
-            Type::Double => match f64::from_le_bytes(self.array()?) {
-                number if number.is_finite() => self.out.value(&number),
-                number => self.out.value(name_of_special(number)),
-            },
-            Type::Bytes(decimal) => self.index().and_then(|length| self.bytes(length, *decimal)),
-            Type::String => self.string(),
-            Type::Array(items) => self.blocks(["[", "]"], |decoder| decoder.value(items, depth + 1)),
-            Type::Map(values) => self.blocks(["{", "}"], |decoder| {
+            Type::Primitive(primitive, _) => self.primitive(*primitive),
+            Type::Array(items, _) => self.blocks(["[", "]"], |decoder| decoder.value(items, depth + 1)),
+            Type::Map(values, _) => self.blocks(["{", "}"], |decoder| {
                 decoder.string()?;
                 decoder.out.raw(":")?;
                 decoder.value(values, depth + 1)
             }),
             Type::Union(branches) => self.union(branches, depth),
             Type::Named(index) => self.named(*index, depth),
+        }
+    }
+
+    fn primitive(&mut self, kind: Primitive) -> Result<(), String> {
+        match kind {
+            Primitive::Null => self.out.raw("null"),
+            Primitive::Boolean => match self.array()? {
+                [0] => self.out.raw("false"),
+                [1] => self.out.raw("true"),
+                [other] => Err(format!("{other} is not a boolean")),
+            },
+            Primitive::Int(unit) | Primitive::Long(unit) => self.number(unit),
+            Primitive::Float => match f32::from_le_bytes(self.array()?) {
+                number if number.is_finite() => self.out.value(&number),
+                number => self.out.value(name_of_special(number.into())),
+            },
+            Primitive::Double => match f64::from_le_bytes(self.array()?) {
+                number if number.is_finite() => self.out.value(&number),
+                number => self.out.value(name_of_special(number)),
+            },
+            Primitive::Bytes(decimal) => self.index().and_then(|length| self.bytes(length, decimal)),
+            Primitive::String => self.string(),
         }
     }
 
@@ -120,9 +126,9 @@ impl<'a> Decoder<'a> {
     }
 
     fn named(&mut self, index: usize, depth: usize) -> Result<(), String> {
-        let (name, definition) = &self.schema.named[index];
-        match definition {
-            Named::Record(fields) => {
+        let Named { name, body, .. } = &self.schema.named[index];
+        match body {
+            Body::Record(fields) => {
                 self.out.raw("{")?;
                 for (at, field) in fields.iter().enumerate() {
                     self.out.raw(if at == 0 { "" } else { "," })?;
@@ -132,11 +138,11 @@ impl<'a> Decoder<'a> {
                 }
                 self.out.raw("}")
             }
-            Named::Enum(symbols) => {
+            Body::Enum(symbols) => {
                 let index = self.index()?;
                 self.out.value(symbols.get(index).ok_or_else(|| format!("{name} has no symbol {index}"))?)
             }
-            Named::Fixed(size, decimal) => self.bytes(*size, *decimal),
+            Body::Fixed(size, decimal) => self.bytes(*size, *decimal),
         }
     }
 

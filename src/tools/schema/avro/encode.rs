@@ -6,7 +6,7 @@
 //! * a union takes the first branch that accepts the value. Branches that would round it come last.
 
 use super::logical::{Decimal, TimeUnit, sign_byte};
-use super::schema::{Field, Named, Schema, Type};
+use super::schema::{Body, Field, Primitive, Schema, Type, attribute};
 use crate::schema::json::{DEPTH_MAX, TRIAL_BYTES_MAX, too_deep};
 use crate::schema::json_tree::Json;
 use crate::schema::number::{in_range, keeps_digits};
@@ -29,7 +29,9 @@ pub fn encode(schema: &Schema, json: &[u8], out: &mut Vec<u8>) -> Result<(), Str
     let mut encoder = Encoder { schema, out, steps: 0, depth: 0, is_default: false, is_trial: false };
     let encoded = match schema.root {
         // Confluent's serializers write a schema of only bytes without their length.
-        Type::Bytes(decimal) => encoder.bytes(&json, decimal).map(|bytes| encoder.out.extend(bytes)),
+        Type::Primitive(Primitive::Bytes(decimal), _) => {
+            encoder.bytes(&json, decimal).map(|bytes| encoder.out.extend(bytes))
+        }
         _ => encoder.value(&schema.root, &json),
     };
     encoded.map_err(|Mismatch { path, reason }| format!("${path}: {reason}"))
@@ -58,7 +60,7 @@ impl Trials {
         let looks_named =
             !key.is_empty() && branches.iter().any(|branch| key.starts_with(schema.name_of(branch).as_bytes()));
         self.steps += branches.len();
-        if !looks_named && branches[..index].iter().all(|branch| matches!(branch, Type::Null)) {
+        if !looks_named && branches[..index].iter().all(Type::is_null) {
             return true;
         }
         self.steps += text.len() / 16;
@@ -83,8 +85,8 @@ impl Trials {
 /// The indexes of the branches in the order in which they are tried.
 fn preferred_branches(branches: &[Type], json: &Json) -> impl Iterator<Item = usize> {
     let loss = move |at: usize| match (&branches[at], json) {
-        (Type::Double, Json::Number(text)) if !keeps_digits::<f64>(text) => 1,
-        (Type::Float, Json::Number(text)) if !keeps_digits::<f32>(text) => 2,
+        (Type::Primitive(Primitive::Double, _), Json::Number(text)) if !keeps_digits::<f64>(text) => 1,
+        (Type::Primitive(Primitive::Float, _), Json::Number(text)) if !keeps_digits::<f32>(text) => 2,
         _ => 0,
     };
     (0..=2).flat_map(move |allowed| (0..branches.len()).filter(move |at| loss(*at) == allowed))
@@ -144,29 +146,8 @@ impl Encoder<'_> {
         }
         let expected = |wanted: &str| Mismatch::expected(wanted, json);
         match kind {
-            Type::Null if *json == Json::Null => {}
-            Type::Null => return Err(expected("null")),
-            Type::Boolean => {
-                let Json::Bool(value) = json else { return Err(expected("true or false")) };
-                self.out.push(u8::from(*value));
-            }
-            Type::Int(unit) => {
-                let number = integer(json, *unit).filter(|number| i32::try_from(*number).is_ok());
-                self.long(number.ok_or_else(|| expected(unit.map_or("an int", TimeUnit::example)))?);
-            }
-            Type::Long(unit) => {
-                let wanted = unit.map_or("a long", TimeUnit::example);
-                self.long(integer(json, *unit).ok_or_else(|| expected(wanted))?);
-            }
-            Type::Float => self
-                .out
-                .extend(float::<f32>(json).ok_or_else(|| expected("a number in the range of a float"))?.to_le_bytes()),
-            Type::Double => self
-                .out
-                .extend(float::<f64>(json).ok_or_else(|| expected("a number in the range of a double"))?.to_le_bytes()),
-            Type::Bytes(decimal) => self.bytes(json, *decimal).map(|bytes| self.with_length(&bytes))?,
-            Type::String => self.with_length(json.as_str().ok_or_else(|| expected("a string"))?.as_bytes()),
-            Type::Array(kind) => {
+            Type::Primitive(primitive, _) => self.primitive(*primitive, json)?,
+            Type::Array(kind, _) => {
                 let Json::Array(items) = json else { return Err(expected("an array")) };
                 self.begin_block(items.len());
                 for (at, item) in items.iter().enumerate() {
@@ -174,7 +155,7 @@ impl Encoder<'_> {
                 }
                 self.long(0);
             }
-            Type::Map(kind) => {
+            Type::Map(kind, _) => {
                 let Json::Object(entries) = json else { return Err(expected("an object")) };
                 self.begin_block(entries.len());
                 for (key, value) in entries {
@@ -190,6 +171,35 @@ impl Encoder<'_> {
         Ok(())
     }
 
+    fn primitive(&mut self, kind: Primitive, json: &Json) -> Result<(), Mismatch> {
+        let expected = |wanted: &str| Mismatch::expected(wanted, json);
+        match kind {
+            Primitive::Null if *json == Json::Null => {}
+            Primitive::Null => return Err(expected("null")),
+            Primitive::Boolean => {
+                let Json::Bool(value) = json else { return Err(expected("true or false")) };
+                self.out.push(u8::from(*value));
+            }
+            Primitive::Int(unit) => {
+                let number = integer(json, unit).filter(|number| i32::try_from(*number).is_ok());
+                self.long(number.ok_or_else(|| expected(unit.map_or("an int", TimeUnit::example)))?);
+            }
+            Primitive::Long(unit) => {
+                let wanted = unit.map_or("a long", TimeUnit::example);
+                self.long(integer(json, unit).ok_or_else(|| expected(wanted))?);
+            }
+            Primitive::Float => self
+                .out
+                .extend(float::<f32>(json).ok_or_else(|| expected("a number in the range of a float"))?.to_le_bytes()),
+            Primitive::Double => self
+                .out
+                .extend(float::<f64>(json).ok_or_else(|| expected("a number in the range of a double"))?.to_le_bytes()),
+            Primitive::Bytes(decimal) => self.bytes(json, decimal).map(|bytes| self.with_length(&bytes))?,
+            Primitive::String => self.with_length(json.as_str().ok_or_else(|| expected("a string"))?.as_bytes()),
+        }
+        Ok(())
+    }
+
     fn nested(&mut self, kind: &Type, json: &Json) -> Result<(), Mismatch> {
         self.depth += 1;
         let encoded = if self.depth > DEPTH_MAX { Err(Mismatch::new(too_deep())) } else { self.value(kind, json) };
@@ -198,15 +208,15 @@ impl Encoder<'_> {
     }
 
     fn named(&mut self, index: usize, json: &Json) -> Result<(), Mismatch> {
-        match &self.schema.named[index].1 {
-            Named::Record(fields) => self.record(fields, json)?,
-            Named::Enum(symbols) => {
+        match &self.schema.named[index].body {
+            Body::Record(fields) => self.record(fields, json)?,
+            Body::Enum(symbols) => {
                 self.steps += symbols.len() / 16;
                 let index = symbols.iter().position(|symbol| json.as_str() == Some(symbol.as_str()));
                 let expected = || Mismatch::expected(&format!("one of {}", symbols.join(", ")), json);
                 self.long(index.ok_or_else(expected)? as i64);
             }
-            Named::Fixed(size, decimal) => {
+            Body::Fixed(size, decimal) => {
                 let bytes = self.bytes(json, *decimal)?;
                 let padding = size.checked_sub(bytes.len());
                 let padding = padding.filter(|padding| *padding == 0 || (decimal.is_some() && *padding <= 1024));
@@ -232,8 +242,9 @@ impl Encoder<'_> {
             let known = fields.iter().map(|field| field.name.as_str());
             return Err(Mismatch::new(crate::config::unknown_name("field", unknown, known)));
         }
-        for Field { name, kind, default } in fields {
-            let encoded = match (object.iter().rfind(|(key, _)| key == name), default) {
+        for Field { name, kind, attributes } in fields {
+            self.steps += attributes.len() / 16;
+            let encoded = match (object.iter().rfind(|(key, _)| key == name), attribute(attributes, "default")) {
                 (Some((_, value)), _) => self.nested(kind, value),
                 (None, Some(default)) => {
                     let was_default = std::mem::replace(&mut self.is_default, true);
@@ -260,7 +271,7 @@ impl Encoder<'_> {
             match self.branch(&branches[at], value) {
                 Ok(()) => return Ok(()),
                 Err(_) if self.steps > STEPS_MAX => return Err(Mismatch::new(TOO_MANY_BRANCHES.into())),
-                Err(_) if matches!(branches[at], Type::Null) => {}
+                Err(_) if branches[at].is_null() => {}
                 Err(error) => {
                     failures += 1;
                     furthest = furthest.filter(|earlier| earlier.path.len() >= error.path.len()).or(Some(error));

@@ -2,19 +2,18 @@
 
 use crate::schema::json_tree::Json;
 use crate::types::IsoTime;
-use serde_json::Value;
 
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
 /// Every number with this many digits survives a conversion to a double, which most JSON parsers make.
 const EXACT_DIGITS: usize = 15;
 /// Longer decimals are shown as bytes.
 const DECIMAL_BYTES_MAX: usize = 64;
-const SCALE_MAX: u64 = 150;
+const SCALE_MAX: usize = 150;
 const EXPONENT_MAX: isize = 1000;
 
 /// The unit of a time since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum TimeUnit {
+pub enum TimeUnit {
     Days,
     /// With this many digits after the point of the seconds.
     Utc(u32),
@@ -81,18 +80,15 @@ impl TimeUnit {
 
 /// A decimal: a big-endian integer in two's complement, divided by ten to the power of `scale`.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Decimal {
+pub struct Decimal {
     precision: usize,
     scale: usize,
 }
 
 impl Decimal {
-    /// `None` for other and for invalid logical types, which the specification says to ignore.
-    pub(super) fn from_json(json: &Value) -> Option<Decimal> {
-        let precision = json["precision"].as_u64()?;
-        let scale = json["scale"].as_u64().unwrap_or(0);
-        let is_valid = json["logicalType"] == "decimal" && scale <= precision.min(SCALE_MAX);
-        is_valid.then_some(Decimal { precision: usize::try_from(precision).ok()?, scale: scale as usize })
+    /// `None` if the scale is too large.
+    pub(super) fn new(precision: usize, scale: usize) -> Option<Decimal> {
+        (scale <= precision.min(SCALE_MAX)).then_some(Decimal { precision, scale })
     }
 
     /// The number as JSON. `None` if it is too long.

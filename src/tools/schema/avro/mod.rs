@@ -1,4 +1,4 @@
-//! Avro's binary encoding, to and from JSON.
+//! Avro's schemas, which the registry also uses, and its binary encoding, to and from JSON.
 //!
 //! | Avro | JSON |
 //! |---|---|
@@ -14,9 +14,10 @@ mod comments;
 pub(super) mod decode;
 pub(super) mod encode;
 mod logical;
+mod parse;
 mod schema;
 
 pub use comments::without_comments;
 pub(super) use decode::decode;
 pub(super) use encode::encode;
-pub(super) use schema::Schema;
+pub use schema::{Attributes, Body, Field, Named, Primitive, Schema, Type, attribute, full_name, split_name};

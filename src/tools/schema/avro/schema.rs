@@ -1,25 +1,37 @@
-//! Avro schemas, parsed from their JSON.
+//! Avro schemas with all their attributes, for the codec and for the registry.
 //!
-//! Invariants: each [`Type::Named`] is an index into [`Schema::named`], and no branch of a union is a union.
+//! Invariant: each [`Type::Named`] is an index into [`Schema::named`].
 
 use super::logical::{Decimal, TimeUnit};
 use crate::schema::column::ColumnType;
 use crate::schema::json_tree::Json;
-use serde_json::Value;
-use std::collections::HashMap;
 
-/// Of a name with its namespace, which every type within that namespace repeats.
-const NAME_BYTES_MAX: usize = 1000;
+/// The members of a JSON object that have no field of their own here.
+pub type Attributes = Vec<(String, Json)>;
 
+/// A schema and the named types of the schemas that it refers to.
 #[derive(Debug)]
 pub struct Schema {
-    pub(super) root: Type,
-    /// Records, enums and fixed types with their full names. They can refer to each other in circles.
-    pub(super) named: Vec<(String, Named)>,
+    pub root: Type,
+    /// Those of the references come first. They can refer to each other in circles.
+    pub named: Vec<Named>,
+    /// How many of the named types belong to references.
+    pub referenced_count: usize,
 }
 
+/// The type of a value.
 #[derive(Debug)]
-pub(super) enum Type {
+pub enum Type {
+    Primitive(Primitive, Attributes),
+    Array(Box<Type>, Attributes),
+    Map(Box<Type>, Attributes),
+    Union(Vec<Type>),
+    Named(usize),
+}
+
+/// A primitive type, and its logical type if the codec converts that.
+#[derive(Clone, Copy, Debug)]
+pub enum Primitive {
     Null,
     Boolean,
     Int(Option<TimeUnit>),
@@ -28,165 +40,130 @@ pub(super) enum Type {
     Double,
     Bytes(Option<Decimal>),
     String,
-    Array(Box<Type>),
-    Map(Box<Type>),
-    Union(Vec<Type>),
-    Named(usize),
 }
 
+/// A record, enum or fixed type.
 #[derive(Debug)]
-pub(super) enum Named {
+pub struct Named {
+    /// With its namespace.
+    pub name: String,
+    /// As the schema has it: a record may be an `error`.
+    pub keyword: String,
+    pub body: Body,
+    pub attributes: Attributes,
+}
+
+/// The fields, symbols or size of a named type.
+#[derive(Debug)]
+pub enum Body {
     Record(Vec<Field>),
     Enum(Vec<String>),
     Fixed(usize, Option<Decimal>),
 }
 
+/// A field of a record.
 #[derive(Debug)]
-pub(super) struct Field {
-    pub(super) name: String,
-    pub(super) kind: Type,
-    pub(super) default: Option<Json>,
+pub struct Field {
+    pub name: String,
+    pub kind: Type,
+    pub attributes: Attributes,
 }
 
 impl Schema {
-    /// Parses a schema after the schemas that it refers to.
-    pub fn parse(text: &str, references: &[(String, String)]) -> Result<Schema, String> {
-        let mut parser = Parser::default();
-        let mut parse = |text: &str| {
-            let json = serde_json::from_str(&super::without_comments(text))
-                .map_err(|error| format!("it is not JSON: {error}"))?;
-            parser.parse(&json, "")
-        };
-        for (name, text) in references {
-            parse(text).map_err(|reason| format!("reference {name}: {reason}"))?;
+    /// The name that distinguishes a type from the other branches of a union.
+    pub fn name_of(&self, kind: &Type) -> &str {
+        match kind {
+            Type::Primitive(primitive, _) => primitive.name(),
+            Type::Array(..) => "array",
+            Type::Map(..) => "map",
+            Type::Union(_) => "union",
+            Type::Named(index) => &self.named[*index].name,
         }
-        let root = parse(text)?;
-        Ok(Schema { root, named: parser.named })
     }
 
-    pub fn is_string(&self) -> bool {
-        matches!(self.root, Type::String)
+    pub(in crate::schema) fn is_string(&self) -> bool {
+        matches!(self.root, Type::Primitive(Primitive::String, _))
     }
 
     /// `None` unless the schema is a record with this field.
-    pub fn column_type(&self, name: &str) -> Option<ColumnType> {
+    pub(in crate::schema) fn column_type(&self, name: &str) -> Option<ColumnType> {
         let Type::Named(index) = self.root else { return None };
-        let Named::Record(fields) = &self.named[index].1 else { return None };
+        let Body::Record(fields) = &self.named[index].body else { return None };
         let kind = &fields.iter().find(|field| field.name == name)?.kind;
         let branches = if let Type::Union(branches) = kind { &branches[..] } else { std::slice::from_ref(kind) };
         let is_text = |kind: &Type| {
-            matches!(kind, Type::String | Type::Bytes(_))
-                || matches!(kind, Type::Named(index) if !matches!(self.named[*index].1, Named::Record(_)))
+            matches!(kind, Type::Primitive(Primitive::String | Primitive::Bytes(_), _))
+                || matches!(kind, Type::Named(index) if !matches!(self.named[*index].body, Body::Record(_)))
         };
         let is_decimal = branches.iter().any(|kind| {
-            matches!(kind, Type::Bytes(Some(_)))
-                || matches!(kind, Type::Named(index) if matches!(self.named[*index].1, Named::Fixed(_, Some(_))))
+            matches!(kind, Type::Primitive(Primitive::Bytes(Some(_)), _))
+                || matches!(kind, Type::Named(index) if matches!(self.named[*index].body, Body::Fixed(_, Some(_))))
         });
-        let is_nullable = branches.iter().any(|kind| matches!(kind, Type::Null));
+        let is_nullable = branches.iter().any(Type::is_null);
         Some(ColumnType { is_text: branches.iter().any(is_text), is_decimal, is_nullable })
     }
+}
 
-    /// The name by which Avro's JSON encoding selects this branch of a union.
-    pub(super) fn name_of(&self, kind: &Type) -> &str {
-        match kind {
-            Type::Null => "null",
-            Type::Boolean => "boolean",
-            Type::Int(_) => "int",
-            Type::Long(_) => "long",
-            Type::Float => "float",
-            Type::Double => "double",
-            Type::Bytes(_) => "bytes",
-            Type::String => "string",
-            Type::Array(_) => "array",
-            Type::Map(_) => "map",
-            Type::Union(_) => "union",
-            Type::Named(index) => &self.named[*index].0,
+impl Type {
+    pub(super) fn is_null(&self) -> bool {
+        matches!(self, Type::Primitive(Primitive::Null, _))
+    }
+}
+
+impl Primitive {
+    /// The type with this name, if it is primitive.
+    pub fn parse(name: &str, attributes: &Attributes) -> Option<Primitive> {
+        let logical = attribute(attributes, "logicalType").and_then(Json::as_str).unwrap_or_default();
+        let all = [
+            Primitive::Null,
+            Primitive::Boolean,
+            Primitive::Int(TimeUnit::for_int(logical)),
+            Primitive::Long(TimeUnit::for_long(logical)),
+            Primitive::Float,
+            Primitive::Double,
+            Primitive::Bytes(decimal(attributes)),
+            Primitive::String,
+        ];
+        all.into_iter().find(|primitive| primitive.name() == name)
+    }
+
+    /// Its name in a schema.
+    pub fn name(self) -> &'static str {
+        match self {
+            Primitive::Null => "null",
+            Primitive::Boolean => "boolean",
+            Primitive::Int(_) => "int",
+            Primitive::Long(_) => "long",
+            Primitive::Float => "float",
+            Primitive::Double => "double",
+            Primitive::Bytes(_) => "bytes",
+            Primitive::String => "string",
         }
     }
 }
 
-/// Its recursion is as deep as the JSON, which serde_json limits.
-#[derive(Default)]
-struct Parser {
-    named: Vec<(String, Named)>,
-    indexes: HashMap<String, usize>,
+/// The value of an attribute. Of several with this name, the last counts.
+pub fn attribute<'a>(attributes: &'a Attributes, key: &str) -> Option<&'a Json> {
+    attributes.iter().rfind(|(name, _)| name == key).map(|(_, value)| value)
 }
 
-impl Parser {
-    fn parse(&mut self, json: &Value, namespace: &str) -> Result<Type, String> {
-        if let Value::Array(branches) = json {
-            let branches: Vec<Type> =
-                branches.iter().map(|json| self.parse(json, namespace)).collect::<Result<_, _>>()?;
-            if branches.iter().any(|branch| matches!(branch, Type::Union(_))) {
-                return Err("a union contains a union".into());
-            }
-            // More are invalid, and the encoder would convert a number for each of them.
-            if branches.iter().filter(|branch| matches!(branch, Type::Float | Type::Double)).count() > 2 {
-                return Err("a union contains float or double twice".into());
-            }
-            return Ok(Type::Union(branches));
-        }
-        let name = match json.get("type").unwrap_or(json) {
-            Value::String(name) => name,
-            nested if json.get("type").is_some() => return self.parse(nested, namespace),
-            _ => return Err("a type is missing".into()),
-        };
-        let logical = json["logicalType"].as_str().unwrap_or_default();
-        Ok(match name.as_str() {
-            "null" => Type::Null,
-            "boolean" => Type::Boolean,
-            "int" => Type::Int(TimeUnit::for_int(logical)),
-            "long" => Type::Long(TimeUnit::for_long(logical)),
-            "float" => Type::Float,
-            "double" => Type::Double,
-            "bytes" => Type::Bytes(Decimal::from_json(json)),
-            "string" => Type::String,
-            "array" if json.is_object() => Type::Array(Box::new(self.parse(&json["items"], namespace)?)),
-            "map" if json.is_object() => Type::Map(Box::new(self.parse(&json["values"], namespace)?)),
-            "record" | "error" | "enum" | "fixed" if json.is_object() => Type::Named(self.define(json, namespace)?),
-            name => {
-                let index = self.indexes.get(&full_name(name, namespace)).or_else(|| self.indexes.get(name));
-                Type::Named(*index.ok_or_else(|| format!("type '{name}' is not defined"))?)
-            }
-        })
-    }
-
-    fn define(&mut self, json: &Value, namespace: &str) -> Result<usize, String> {
-        let name = json["name"].as_str().ok_or("a record, enum or fixed type has no name")?;
-        let name = full_name(name, json["namespace"].as_str().unwrap_or(namespace));
-        if name.len() > NAME_BYTES_MAX {
-            return Err(format!("a name is longer than {NAME_BYTES_MAX} bytes"));
-        }
-        let list = |key: &str| json[key].as_array().ok_or_else(|| format!("{name} has no {key}"));
-        // The name is defined before the fields, which can refer to it.
-        let index = self.named.len();
-        self.named.push((name.clone(), Named::Record(Vec::new())));
-        self.indexes.insert(name.clone(), index);
-        let definition = match json["type"].as_str() {
-            Some("enum") => {
-                let symbols = list("symbols")?.iter().map(|symbol| symbol.as_str().map(str::to_owned));
-                Named::Enum(symbols.collect::<Option<_>>().ok_or_else(|| format!("{name} has an invalid symbol"))?)
-            }
-            Some("fixed") => {
-                let size = json["size"].as_u64().and_then(|size| usize::try_from(size).ok());
-                Named::Fixed(size.ok_or_else(|| format!("{name} has no size"))?, Decimal::from_json(json))
-            }
-            _ => {
-                let namespace = name.rsplit_once('.').map_or("", |(namespace, _)| namespace);
-                let fields = list("fields")?.iter().map(|field| {
-                    let name = field["name"].as_str().ok_or_else(|| format!("a field of {name} has no name"))?;
-                    let kind = self.parse(&field["type"], namespace)?;
-                    let default = field.get("default").and_then(|value| Json::parse(value.to_string().as_bytes()).ok());
-                    Ok(Field { name: name.to_owned(), kind, default })
-                });
-                Named::Record(fields.collect::<Result<_, String>>()?)
-            }
-        };
-        self.named[index].1 = definition;
-        Ok(index)
+/// A name with its namespace, which is `namespace` unless the name has its own.
+pub fn full_name(name: &str, namespace: &str) -> String {
+    if name.contains('.') || namespace.is_empty() {
+        name.trim_start_matches('.').into()
+    } else {
+        format!("{namespace}.{name}")
     }
 }
 
-fn full_name(name: &str, namespace: &str) -> String {
-    if name.contains('.') || namespace.is_empty() { name.to_owned() } else { format!("{namespace}.{name}") }
+/// The namespace and the rest.
+pub fn split_name(name: &str) -> (&str, &str) {
+    name.rsplit_once('.').unwrap_or(("", name))
+}
+
+/// `None` for other and for invalid logical types, which the specification says to ignore.
+pub(super) fn decimal(attributes: &Attributes) -> Option<Decimal> {
+    let number = |key| if let Json::Number(digits) = attribute(attributes, key)? { digits.parse().ok() } else { None };
+    attribute(attributes, "logicalType").filter(|name| name.as_str() == Some("decimal"))?;
+    Decimal::new(number("precision")?, number("scale").unwrap_or(0))
 }
