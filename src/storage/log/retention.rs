@@ -21,7 +21,7 @@ use crate::log::together::sync_each;
 use crate::runtime::logging::{debug, info, warn};
 use crate::runtime::{Disk, is_disk_full};
 use crate::segment::{self, Segment};
-use crate::types::{Offset, TimestampMs, TopicPartition};
+use crate::types::{Offset, TimestampMs, TopicPartition, text};
 use crate::{Error, LogReadError, Position, checkpoint};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -306,7 +306,7 @@ impl Log {
             return;
         }
         let TopicPartition { topic, partition } = &self.topic_partition;
-        let ahead = humantime::format_duration(Duration::from_secs(ahead_ms.unsigned_abs() / 1000));
+        let ahead = text::compact_duration(Duration::from_secs(ahead_ms.unsigned_abs() / 1000));
         warn!(
             %topic, %partition, offset = %segment.base_offset, timestamp = newest.0, %ahead,
             "record timestamp in the future blocks retention by time until retention.ms after that timestamp. Delete the records with \

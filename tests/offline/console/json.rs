@@ -99,6 +99,7 @@ fn errors_are_json_too_and_name_the_field() {
         ("/topics/t/change", "what=grow&value=1", 409, "value"),
         ("/topics/t/send", "value=v&partition=1", 400, "partition"),
         ("/quotas", "ip=10.0.0.1&quota=producer_byte_rate&value=1", 400, "ip"),
+        ("/quotas", "user=ada&quota=producer_byte_rate&value=80Mb/s", 400, "value"),
         ("/quotas", "user=User:bob&quota=producer_byte_rate&value=1", 400, "user"),
         (
             "/acls",

@@ -2,6 +2,7 @@
 
 use super::section::{authorize_change, error, head, may_change};
 use crate::client::text;
+use crate::config::to_number;
 use crate::console::address::Address;
 use crate::console::forward::{check, send};
 use crate::console::html::form::{Form, hidden};
@@ -16,7 +17,6 @@ use crate::metadata::EntityName;
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource, check_quota_name};
 use axum::response::Response;
-use bytesize::ByteSize;
 use kafka_protocol::messages::AlterClientQuotasRequest;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use maud::{Html, html};
@@ -184,7 +184,7 @@ fn parse_limit(quota: &str, typed: &str) -> Result<f64, HttpError> {
     if !quota.ends_with("byte_rate") {
         return typed.parse().map_err(|_| HttpError::invalid("value", "Enter a number."));
     }
-    let size = typed.trim_end_matches("/s").parse::<ByteSize>();
-    let size = size.map_err(|_| HttpError::invalid("value", "Enter a number of bytes, or a size such as 10MiB."))?;
-    Ok(size.as_u64() as f64)
+    let number = to_number(quota, typed).unwrap_or_else(|| typed.to_owned());
+    let bytes = number.parse().ok().filter(|bytes| (0.0..f64::INFINITY).contains(bytes));
+    bytes.ok_or_else(|| HttpError::invalid("value", "Enter a number of bytes, or a size such as 10MiB."))
 }
