@@ -25,7 +25,8 @@ impl Console {
 
     pub fn at(address: &str) -> Console {
         let config = Agent::config_builder().http_status_as_error(false).max_redirects(0).proxy(None);
-        let agent = config.timeout_global(Some(Duration::from_secs(20))).build().into();
+        // If a route has responded before the request's body arrived, the server may close the connection without saying so.
+        let agent = config.max_idle_connections(0).timeout_global(Some(Duration::from_secs(20))).build().into();
         Console { agent, url: format!("http://{address}"), login: None }
     }
 
