@@ -39,7 +39,7 @@ pub(super) fn read_each<P: Sync, T: Send>(partitions: &[P], read: impl Fn(&P) ->
 }
 
 /// Runs a step that can wait for a sync. The results have the order of the `partitions`; `report` gets the progress of a long run.
-pub(super) fn sync_each<P: Sync, T: Send>(
+pub(super) fn change_each<P: Sync, T: Send>(
     partitions: &[P],
     step: impl Fn(&P) -> T + Sync,
     report: impl Fn(usize) + Sync,

@@ -3,7 +3,7 @@
 use super::DataDirectory;
 use super::state::State;
 use crate::directory_files::{clean_shutdown, registration};
-use crate::parallel_reads::{SYNC_ONE_BY_ONE_MAX, sync_each};
+use crate::parallel_reads::{SYNC_ONE_BY_ONE_MAX, change_each};
 use crate::runtime::logging::{info, warn};
 use crate::{Error, Log, checkpoint};
 use std::sync::Arc;
@@ -62,5 +62,5 @@ impl DataDirectory {
 
 /// Runs one step of closing for each log. Even trimming a file can wait for the disk, so many logs take it together.
 fn close_each<L: Sync, T: Send>(logs: &[L], step: impl Fn(&L) -> T + Sync) -> Vec<T> {
-    sync_each(logs, step, |done| info!(done, total = logs.len(), "closing partitions"))
+    change_each(logs, step, |done| info!(done, total = logs.len(), "closing partitions"))
 }

@@ -25,7 +25,7 @@ use crate::directory_files::properties::{self, FORMAT, MetaProperties};
 use crate::directory_files::provenance::Provenance;
 use crate::layout::{epochs_mark, partition_directory};
 use crate::log::age::ALL_UNDATED;
-use crate::parallel_reads::sync_each;
+use crate::parallel_reads::change_each;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
 use crate::types::{Offset, TopicPartition};
@@ -110,7 +110,7 @@ impl Import {
         }
         let partitions = self.partitions(checkpoints)?;
         info!(path = %self.directory.display(), partitions = partitions.len(), "converting the data directory");
-        let lines = sync_each(
+        let lines = change_each(
             &partitions,
             |name| {
                 let lines = checkpoints.lines(name);
