@@ -5,7 +5,7 @@
 //! | the data directory | a backup | it waits for a pause in the transactions |
 //! | that of the metadata log | a broker of a cluster with transactions | this log is up to date |
 //!
-//! An earlier version ignores them, and Windows has none.
+//! Windows has none.
 
 use std::fs::{File, TryLockError};
 use std::io;

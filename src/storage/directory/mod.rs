@@ -373,6 +373,9 @@ impl DataDirectory {
     /// # Errors
     /// `meta.properties` cannot be written.
     pub fn format_as(&mut self, cluster_id: &ClusterId, directory_id: TopicId) -> Result<(), Error> {
+        if self.meta.is_none() && self.checkpoints.get_mut().has_recovery_points {
+            self.import.get_mut().assume_earlier_format();
+        }
         self.import()?;
         let meta = MetaProperties {
             cluster_id: cluster_id.clone(),

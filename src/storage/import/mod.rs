@@ -38,6 +38,11 @@ pub(crate) const ADOPTED_FORMAT: i64 = 1;
 const STOPPED_FORMAT: i64 = 1;
 const OBSOLETE: [&str; 2] = ["klamm.loss", "klamm.summary"];
 
+/// Whether the directory of a metadata log has that of a release up to `cc37901`, which this crate cannot read.
+pub(crate) fn has_json_metadata_log(directory: &Path) -> bool {
+    directory.join("log").exists()
+}
+
 /// What separates a data directory from the current format; usually nothing.
 #[derive(Debug, Default)]
 pub(crate) struct Import {
@@ -50,7 +55,7 @@ pub(crate) struct Import {
 }
 
 impl Import {
-    /// Changes nothing. If `meta.properties` is lost, only recovery points without a checksum reveal an earlier format.
+    /// Changes nothing. Without `meta`, only recovery points that lack a checksum reveal an earlier format.
     pub(crate) fn for_directory(directory: &Path, meta: Option<&MetaProperties>) -> Import {
         let current = Import { directory: directory.to_owned(), ..Import::default() };
         if meta.is_some_and(|meta| meta.format == Some(FORMAT)) {
@@ -69,6 +74,11 @@ impl Import {
             }
         };
         Import { is_needed: true, lacks_checksums: true, outdated, ..current }
+    }
+
+    /// For a used directory that has lost `meta.properties`. If it has the current format, the conversion only costs time.
+    pub(crate) fn assume_earlier_format(&mut self) {
+        self.is_needed = true;
     }
 
     /// `meta.properties` as the conversion writes it.
@@ -130,12 +140,11 @@ impl Import {
         Ok(())
     }
 
-    /// Those with a directory, and those whose directory may be on a disk that is not mounted.
+    /// Those with a directory, and those whose directory may be on a disk that is not mounted. A directory that cannot be read ends the
+    /// start in any case, and does so here while the earlier program can still take over.
     fn partitions(&self, checkpoints: &CheckpointFiles) -> Result<Vec<TopicPartition>, Error> {
-        let names = partition_directory::directories(&self.directory)?;
-        let names = names.iter().filter(|name| *name != partition_directory::CLUSTER_METADATA);
-        let mut partitions =
-            BTreeSet::from_iter(names.filter_map(|name| partition_directory::parse_directory_name(name)));
+        let found = partition_directory::partitions(&self.directory)?;
+        let mut partitions = BTreeSet::from_iter(found.into_iter().map(|found| found.topic_partition));
         partitions.extend(checkpoints.all().map(|(name, _)| name.clone()));
         Ok(Vec::from_iter(partitions))
     }

@@ -4,7 +4,7 @@
 use crate::checksums::{self, Checksums};
 use crate::runtime::{Change, DiskWatcher};
 use crate::tests::{Disk, NOW, append, batch, contents, epoch, open_and_lead, partition};
-use crate::types::{BrokerId, Offset, TimestampMs};
+use crate::types::{BrokerId, ClusterId, Offset, TimestampMs};
 use crate::{BackupTransactions, Bound, CopyKind, DataDirectory, Tuning, Verifier, back_up, checkpoint, runtime};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -192,4 +192,22 @@ fn a_conversion_that_fails_leaves_the_earlier_format_and_the_clean_stop() {
         assert!(directory.provenance().is_clean());
         assert_eq!(contents(&log).len(), BATCHES);
     }
+}
+
+#[test]
+fn a_start_that_cannot_read_a_partition_leaves_the_earlier_format() {
+    let disk = with_checksums();
+    let obstacle = disk.directory().join("partition.metadata");
+    fs::remove_file(&obstacle).and_then(|()| fs::create_dir(&obstacle)).unwrap();
+    assert!(DataDirectory::open(disk.root.path(), BrokerId(1)).is_err());
+    assert_eq!(format_of(disk.root.path()), "klamm.format.version=1");
+}
+
+#[test]
+fn a_directory_that_has_lost_its_format_is_converted_before_it_gets_the_current_one() {
+    let disk = with_checksums();
+    fs::remove_file(disk.root.path().join("meta.properties")).unwrap();
+    let inspected = DataDirectory::inspect(runtime::Disk::system(), disk.root.path(), BrokerId(1), Tuning::default());
+    inspected.unwrap().format(&ClusterId::random()).unwrap();
+    assert!(disk.open().1.undated_end().is_some());
 }

@@ -3,12 +3,10 @@
 use super::findings::{Finding, Reporter, Severity, reason};
 use crate::StoredMetadata;
 use crate::directory_files::{clean_shutdown, registration};
+use crate::import::has_json_metadata_log;
 use crate::layout::LastStop;
 use crate::types::Offset;
 use std::path::Path;
-
-/// The metadata log of releases up to `cc37901`, which the next start converts.
-const JSON_LOG: &str = "log";
 
 /// Reports `if_missing` if the log has no records.
 pub(super) fn verify(directory: &Path, last_stop: LastStop, if_missing: Option<Finding>, reporter: &mut Reporter<'_>) {
@@ -18,7 +16,7 @@ pub(super) fn verify(directory: &Path, last_stop: LastStop, if_missing: Option<F
     };
     if let Some(finding) = if_missing
         && stored.end.offset == Offset::ZERO
-        && !directory.join(JSON_LOG).exists()
+        && !has_json_metadata_log(directory)
     {
         return reporter.report(finding);
     }
