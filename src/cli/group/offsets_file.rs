@@ -19,15 +19,20 @@ pub fn parse(text: &str, group: &str) -> Result<BTreeMap<Partition, i64>, String
     let mut offsets = BTreeMap::new();
     let mut width = None;
     let mut header: Option<Header> = None;
+    let mut has_row_numbers = false;
     for (number, whole) in (1..).zip(text.lines()) {
         // Spreadsheets fill each line up to the last column that was ever used.
         let line = whole.trim().trim_end_matches([',', ';', ' ', '\t']);
         let fields = fields_from_end(line);
+        if line.starts_with('#') && header.as_ref().is_some_and(|header| header.has_offset_after_text(whole)) {
+            return Err(format!("line {number}: it begins with #, but has an offset: remove the # or the line"));
+        }
         if line.starts_with('#') || fields.iter().all(|field| field.is_empty()) {
             continue;
         }
         if let Some(found) = Header::parse(whole) {
             let found = found.map_err(|name| format!("line {number}: two columns name the {name}: remove one"))?;
+            has_row_numbers = found.is_usual() && found.is_first_unnamed;
             header = Some(found).filter(|found| !found.is_usual());
             continue;
         }
@@ -50,13 +55,25 @@ pub fn parse(text: &str, group: &str) -> Result<BTreeMap<Partition, i64>, String
                 "line {number}: earlier lines have another number of fields; write offsets without separators"
             ));
         }
-        if fields.get(3).is_none_or(|named| *named == group || named.replace("\"\"", "\"") == group)
+        let is_row_number = |cell: &str| has_row_numbers && cell.parse::<u64>().is_ok();
+        if fields
+            .get(3)
+            .is_none_or(|named| *named == group || named.replace("\"\"", "\"") == group || is_row_number(named))
             && offsets.insert((topic.to_owned(), index), offset).is_some_and(|earlier| earlier != offset)
         {
             return Err(format!("line {number}: an earlier line has another offset for partition {index} of {topic}"));
         }
     }
-    if offsets.is_empty() { Err(format!("there are no offsets for group {group}")) } else { Ok(offsets) }
+    if !offsets.is_empty() {
+        return Ok(offsets);
+    }
+    let is_by_place = width == Some(4) && header.is_none();
+    let hint = if is_by_place {
+        ". The first of four columns is the group. If it is something else, move it to the end"
+    } else {
+        ""
+    };
+    Err(format!("there are no offsets for group {group}{hint}"))
 }
 
 /// A line that names the columns.
@@ -65,6 +82,8 @@ struct Header {
     width: usize,
     /// The columns of the offset, the partition, the topic and, if there is one, the group.
     places: Vec<usize>,
+    /// pandas and R put the numbers of the rows under an empty name.
+    is_first_unnamed: bool,
 }
 
 impl Header {
@@ -79,7 +98,12 @@ impl Header {
             }
             Some(match places.iter().position(|found| found.len() > 1) {
                 Some(twice) => Err(NAMES[twice]),
-                None => Ok(Header { separator, width: cells.len(), places: places.concat() }),
+                None => Ok(Header {
+                    separator,
+                    width: cells.len(),
+                    places: places.concat(),
+                    is_first_unnamed: cells[0].is_empty(),
+                }),
             })
         })
     }
@@ -87,6 +111,11 @@ impl Header {
     /// Whether the columns are those of a file without a header, whose first of four is the group under any name.
     fn is_usual(&self) -> bool {
         matches!((self.width, &self.places[..3]), (3, [2, 1, 0]) | (4, [3, 2, 1]))
+    }
+
+    /// Whether the line has an offset, and begins with a column that is ignored and can have any text.
+    fn has_offset_after_text(&self, line: &str) -> bool {
+        !self.places.contains(&0) && self.fields(line).is_some_and(|fields| fields[0].parse::<i64>().is_ok())
     }
 
     /// The fields in the order of [`fields_from_end`]; `None` if one is missing, or may be in another column.
@@ -100,7 +129,7 @@ impl Header {
 /// Whether a cell of a header has this name. The column of the group must not be overlooked, so it has several.
 fn is_named(cell: &str, name: &str) -> bool {
     let cell = cell.to_ascii_lowercase().replace([' ', '_', '-', '.'], "");
-    let group = cell.strip_prefix("consumer").unwrap_or(&cell);
+    let group = if cell == "consumer" { "group" } else { cell.strip_prefix("consumer").unwrap_or(&cell) };
     cell == name || (name == "group" && ["group", "groupid", "groupname"].contains(&group))
 }
 
@@ -167,7 +196,12 @@ mod tests {
             "note\tlag\ttopic\tpartition\toffset\n\t3\ta\t0\t7\nmy offset\t\ta\t1\t0\n",
             "TOPIC  PARTITION  OFFSET  LAG\na      0          7       -\na      1          0       3\n",
             "\"topic\",\"Group ID\",\"partition\",\"offset\"\na,\"g,1\",0,7\nb,other,0,9\na,\"g,1\",1,0\n",
-            "consumer,topic,partition,offset\ng,1,a,0,7\nother,b,0,9\ng,1,a,1,0\n",
+            "app,topic,partition,offset\ng,1,a,0,7\nother,b,0,9\ng,1,a,1,0\n",
+            "consumer,topic,partition,offset,lag\n\"g,1\",a,0,7,1\nother,b,0,9,1\n\"g,1\",a,1,0,1\n",
+            ",topic,partition,offset\n0,a,0,7\n1,a,1,0\n",
+            "\"\",\"topic\",\"partition\",\"offset\"\n\"1\",\"a\",0,7\n\"2\",\"a\",1,0\n",
+            ",topic,partition,offset\ng,1,a,0,7\nother,b,0,9\ng,1,a,1,0\n",
+            "offset,topic,partition\n7,a,0\n#9,a,2\n0,a,1\n",
         ] {
             assert_eq!(parse(text, "g,1").as_ref(), Ok(&expected), "{text}");
         }
@@ -198,6 +232,8 @@ mod tests {
             ("topic partition offset lag\na 0 3", "line 2: the fields do not fit"),
             ("topic,partition,offset,lag\na,0,,3", "line 2: expected a topic"),
             ("topic,partition,offset,Offset\na,0,1,2", "line 1: two columns name the offset"),
+            ("note,offset,topic,partition\n#1,5,a,0", "line 2: it begins with #"),
+            ("note,topic,partition,offset\nx,a,0,5", "The first of four columns is the group"),
             ("", "no offsets"),
         ] {
             assert!(parse(text, "g").unwrap_err().contains(expected), "{text}");
