@@ -6,6 +6,7 @@ use crate::settings;
 use crate::types::text::compact_duration;
 use crate::types::{TimestampMs, moment, parse_duration};
 use clap::Args;
+use klamm_config::Unit;
 use std::time::Duration;
 
 /// The options of `klamm produce` for delays.
@@ -29,6 +30,9 @@ enum DeliveryTime {
 
 impl DeliveryTime {
     fn parse(text: &str) -> Result<DeliveryTime, &'static str> {
+        if let Some(hint) = Unit::Time(Duration::from_millis(1)).ambiguity(text) {
+            return Err(hint);
+        }
         let delay = parse_duration(text.strip_prefix('+').unwrap_or(text));
         let time = match (delay, text.parse::<i64>()) {
             (Ok(delay), _) => i64::try_from(delay.as_millis()).ok().map(DeliveryTime::After),
