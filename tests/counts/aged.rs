@@ -89,7 +89,9 @@ impl Run {
     }
 
     fn size(&self) -> Size {
-        let series = self.broker.console().get("/metrics").1.lines().filter(|line| !line.starts_with('#')).count();
+        // Quantiles exist only for the requests since a sample, which is taken by the real time.
+        let is_lasting = |line: &&str| !line.starts_with('#') && !line.contains("quantile=");
+        let series = self.broker.console().get("/metrics").1.lines().filter(is_lasting).count();
         let (files, file_bytes) = files(self.broker.data.path());
         Size { heap_bytes: heap_bytes(), files, file_bytes, descriptors: descriptors(std::process::id()), series }
     }
