@@ -139,7 +139,9 @@ fn a_broker_without_reports_is_named_and_its_sizes_still_count() {
     assert!(page["errors"][0].as_str().unwrap().contains("any broker, such as 1 on "), "{page}");
     assert_eq!(page["errors"].as_array().unwrap().len(), 1, "{page}");
     assert!(Console::of(&controller).get("/group?id=g").1.contains("This node is only a controller"));
-    let overview = Console::of(&controller).get("/").1;
+    let whole = Console::of(&controller).get("/").1;
+    // The title has "node 100 of" and the cluster ID, which may begin with 0.
+    let overview = whole.split_once("<main").unwrap().1;
     for claim in ["All brokers", "0 of 0", "No group has unread records"] {
         assert!(!overview.contains(claim), "{claim}: {overview}");
     }
