@@ -6,6 +6,7 @@ use super::raw::Client;
 use super::requests::{Topic, create_request, produce, topic_name, wait_until_led};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use regex::Regex;
 use serde_json::Value;
 use std::time::Duration;
 use ureq::http::{Request, Response};
@@ -62,7 +63,7 @@ impl Console {
         serde_json::from_str(&text).unwrap_or_else(|error| panic!("{path}: {error}: {text}"))
     }
 
-    /// The token in this viewer's forms.
+    /// The token of a new form of this viewer.
     pub fn token(&self) -> String {
         let (_, page) = self.get("/topics");
         page.split(r#"name="token" value=""#).nth(1).expect("the page has a form").split('"').next().unwrap().into()
@@ -79,7 +80,35 @@ impl Console {
         assert_eq!(self.post(path, fields), (303, String::new()), "{path} {fields}");
     }
 
+    /// Loads a page, and returns its form with this id.
+    #[track_caller]
+    pub fn form(&self, path: &str, id: &str) -> Form {
+        Form::find(&self.get(path).1, id)
+    }
+
+    /// Submits a form as a browser does. Returns the status, and the path of a redirect or else the page.
+    pub fn submit(&self, form: &Form, input: &str) -> (u16, String) {
+        let mut response = self.request("POST", &form.action, "text/html", &form.body(input));
+        let location = response.headers().get("Location").map(|location| location.to_str().unwrap());
+        let next = location.map(|location| format!("/{}", location.trim_start_matches(['.', '/'])));
+        (response.status().as_u16(), next.unwrap_or_else(|| response.body_mut().read_to_string().unwrap()))
+    }
+
+    /// Copies records from a topic, and returns the page of the copy when it has ended.
+    #[track_caller]
+    pub fn copy(&self, topic: &str, input: &str) -> String {
+        let (status, next) = self.submit(&self.form(&format!("/topics/{topic}/messages"), "copy"), input);
+        assert_eq!(status, 303, "{next}");
+        self.get(&next).1
+    }
+
     pub fn send(&self, method: &str, path: &str, accept: &str, body: &str) -> (u16, String) {
+        let mut response = self.request(method, path, accept, body);
+        let bytes = response.body_mut().read_to_vec().unwrap_or_else(|error| panic!("{path}: {error}"));
+        (response.status().as_u16(), String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    fn request(&self, method: &str, path: &str, accept: &str, body: &str) -> Response<Body> {
         let mut request = Request::builder().method(method).uri(format!("{}{path}", self.url)).header("Accept", accept);
         if let Some(login) = &self.login {
             request = request.header("Authorization", login);
@@ -88,9 +117,31 @@ impl Console {
             "GET" => self.agent.run(request.body(()).unwrap()),
             _ => self.agent.run(request.header("X-Requested-By", "test").body(body).unwrap()),
         };
-        let mut response = response.unwrap_or_else(|error| panic!("{path}: {error}"));
-        let bytes = response.body_mut().read_to_vec().unwrap_or_else(|error| panic!("{path}: {error}"));
-        (response.status().as_u16(), String::from_utf8_lossy(&bytes).into_owned())
+        response.unwrap_or_else(|error| panic!("{path}: {error}"))
+    }
+}
+
+/// A form that makes a change, as a page has it.
+pub struct Form {
+    /// The path to which it is submitted.
+    pub action: String,
+    /// The hidden fields, as `NAME=VALUE&…`.
+    hidden: String,
+}
+
+impl Form {
+    #[track_caller]
+    pub fn find(page: &str, id: &str) -> Form {
+        let form = Regex::new(&format!(r#"(?s)action="([^"]*)" data-form="{}">(.*?)</form>"#, regex::escape(id)));
+        let Some(form) = form.unwrap().captures(page) else { panic!("there is no form {id}: {page}") };
+        let field = Regex::new(r#"type="hidden" name="([^"]*)" value="([^"]*)""#).unwrap();
+        let fields = field.captures_iter(&form[2]).map(|field| query(&[(&field[1], &field[2].replace("&amp;", "&"))]));
+        Form { action: format!("/{}", &form[1]), hidden: Vec::from_iter(fields).join("&") }
+    }
+
+    /// The body of a request with these fields, which take precedence over hidden ones.
+    pub fn body(&self, input: &str) -> String {
+        format!("{input}&{}", self.hidden)
     }
 }
 

@@ -4,7 +4,8 @@
 //! * user data is always shown as text: maud escapes it, and a page can only load the console's own style sheet and script;
 //! * every page and form works without the script;
 //! * each page is one [`page::Page`], built on a thread that may block. HTML and JSON are rendered from it, so they contain the same data;
-//! * a page checks the viewer's permissions while it is built.
+//! * a page checks the viewer's permissions while it is built;
+//! * a form acts once, however often it is submitted ([`submission`]).
 //!
 //! Without the script:
 //! * A search streams results as it finds them. Each line of progress hides the previous one (`:has()` in the style

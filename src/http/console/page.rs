@@ -131,7 +131,7 @@ fn absences(request: &PageRequest) -> Vec<String> {
     missing.iter().filter_map(sentence).collect()
 }
 
-fn json(value: &impl Serialize) -> Response {
+pub(super) fn json(value: &impl Serialize) -> Response {
     let text = serde_json::to_string(value).expect("pages have only text as keys");
     ([(CONTENT_TYPE, "application/json")], text + "\n").into_response()
 }

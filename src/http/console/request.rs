@@ -19,6 +19,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+/// The field in which a confirmation carries the state that its preview showed.
+pub(super) const PREVIEWED: &str = "previewed";
+
 /// The format of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Format {
@@ -47,6 +50,13 @@ pub(super) struct Rejection {
     pub(super) error: HttpError,
     /// Whether the error has been rendered. If no field or form shows it, the page does.
     pub(super) is_shown: AtomicBool,
+}
+
+impl Rejection {
+    /// Whether the error is [`outdated`].
+    pub(super) fn is_outdated(&self) -> bool {
+        self.error.field == Some(PREVIEWED)
+    }
 }
 
 /// Why a page lacks the report of a broker, or a part of it.
@@ -178,6 +188,11 @@ impl PageRequest {
         }
         result
     }
+}
+
+/// The error of a confirmation whose preview is no longer true. Its page shows the message above a new preview, without the old input.
+pub(super) fn outdated(message: &str) -> HttpError {
+    HttpError::conflict(message).in_field(PREVIEWED)
 }
 
 /// Parses a time that was typed into the field `at`. The script has converted a local time to UTC.

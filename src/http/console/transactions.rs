@@ -7,7 +7,7 @@ use super::html::layout::{Head, Section, Tone, badge, empty, live, name_filter};
 use super::html::table::{Column, paged, table};
 use super::html::text::{counted, duration, list, name};
 use super::page::Page;
-use super::request::PageRequest;
+use super::request::{PageRequest, outdated};
 use super::submission::Submission;
 use crate::client::Destination;
 use crate::client::admin::Transaction;
@@ -133,7 +133,7 @@ impl Row {
             @if self.is_ongoing && request.allows(Operation::Write, Resource::TransactionalId(&self.id)) {
                 (form.confirm("Abort", "transactions/abort", html! {
                     (hidden("id", &self.id))
-                    (hidden("started", self.started_ms.unwrap_or_default()))
+                    (form.previewed("started", &self.started_ms.unwrap_or_default().to_string()))
                     p.whole { "This discards the transaction's records and fences its producer." }
                     button.danger { "Abort transaction" }
                 }))
@@ -143,7 +143,7 @@ impl Row {
 }
 
 pub(super) async fn abort(submission: Submission) -> Response {
-    let aborted = submission.blocking(try_abort).await;
+    let aborted = submission.once_blocking(try_abort).await;
     submission.respond(aborted, Address::new("transactions"), build).await
 }
 
@@ -156,7 +156,7 @@ fn try_abort(submission: &Submission) -> Result<String, HttpError> {
         admin.abort_transaction(id, started_at).await
     })?;
     if !was_open {
-        return Err(HttpError::conflict("This transaction has ended in the meantime. Nothing was aborted."));
+        return Err(outdated("This transaction has ended in the meantime. Nothing was aborted."));
     }
     info!(transactional_id = %id, client_id = CLIENT_ID, principal = %request.viewer.principal(), user = request.viewer.user(), "transaction aborted from the console");
     Ok("transactions".into())

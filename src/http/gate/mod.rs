@@ -7,8 +7,12 @@
 //! * another site cannot use the console through the browser of a permitted user: neither by pointing its own host name here (DNS
 //!   rebinding) nor by submitting a form.
 
+mod forms;
 mod kafka_logins;
 mod passwords;
+
+#[cfg(feature = "console")]
+pub(super) use forms::{Admission, SubmissionId};
 
 use super::AdminState;
 use super::connections::Peer;
@@ -20,21 +24,18 @@ use crate::runtime::logging::{debug, warn};
 use crate::security::sasl::scram;
 use crate::security::{ListenerSecurity, Principal};
 use crate::server::LoginWarnings;
-use aws_lc_rs::hmac;
 use axum::Extension;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::header::HOST;
 use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use base64::Engine;
-use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use forms::Forms;
 use kafka_logins::KafkaLogins;
 use passwords::{Proof, Turns, is_console_password};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use uuid::Uuid;
 
 /// The delay after a wrong password, which slows down guessing.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -70,8 +71,7 @@ pub(super) struct Gate {
     guests: Guests,
     kafka: KafkaLogins,
     turns: Turns,
-    /// The key of the tokens in forms, random for each process.
-    token_key: hmac::Key,
+    pub(super) forms: Forms,
     login_warnings: LoginWarnings,
 }
 
@@ -97,7 +97,7 @@ impl Gate {
             guests,
             kafka,
             turns: Turns::default(),
-            token_key: hmac::Key::new(hmac::HMAC_SHA256, Uuid::new_v4().as_bytes()),
+            forms: Forms::new(),
             login_warnings: LoginWarnings::default(),
         }
     }
@@ -144,12 +144,6 @@ impl Gate {
     /// Whether a client certificate can be a login here.
     pub(super) fn takes_certificates(&self) -> bool {
         matches!(self.guests, Guests::WithLogin | Guests::All) && self.kafka.take_certificates()
-    }
-
-    /// The token that a viewer's forms must send. Each user has their own, so that one user cannot prepare a form for another.
-    pub(super) fn token(&self, viewer: &Viewer) -> String {
-        let signature = hmac::sign(&self.token_key, viewer.user().unwrap_or_default().as_bytes());
-        BASE64_URL_SAFE_NO_PAD.encode(&signature.as_ref()[..16])
     }
 
     fn check_local(&self, headers: &HeaderMap) -> Result<(), HttpError> {

@@ -69,6 +69,20 @@ def a_new_record_has_the_typed_key() -> None:
 
 
 @case
+def a_double_click_sends_one_record() -> None:
+    topic = created_topic()
+    PAGE.show("/topics/%s/send" % topic)
+    # The response to the first click comes late, so the second one still hits the form.
+    PAGE.driver.set_network_conditions(latency=1000, throughput=-1)
+    try:
+        PAGE.driver.execute_script("const button = arguments[0]; button.click(); setTimeout(() => button.click(), 200)", PAGE.find("[data-form=send] button"))
+        eventually(lambda: "/%s/0/" % topic in PAGE.driver.current_url)
+    finally:
+        PAGE.driver.delete_network_conditions()
+    assert PAGE.driver.current_url.endswith("/0/0") and page_json("/topics/" + topic)["topic"]["records"] == 1
+
+
+@case
 def records_are_filtered_get_columns_and_are_downloaded() -> None:
     topic = topic_with(300)
     PAGE.show("/topics/%s/messages?from=oldest&path=$.order.number&value=29" % topic)
@@ -124,6 +138,9 @@ def what_is_found_is_copied_to_another_topic() -> None:
     PAGE.submit("copy", to=other)
     assert PAGE.texts(".end") == ["111 records copied. View copies"], PAGE.texts(".end")
     assert [copy.key() for copy in read_all(other, 111)[:3]] == [b"key-1", b"key-10", b"key-11"]
+    PAGE.driver.refresh()
+    assert PAGE.texts(".end") == ["111 records copied. View copies"] and not PAGE.find(".stop").is_displayed()
+    assert page_json("/topics/" + other)["topic"]["records"] == 111
 
 
 @case

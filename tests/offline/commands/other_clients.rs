@@ -16,7 +16,7 @@ fn a_copy_has_each_key_where_its_producer_writes_it() {
         for (count, expected) in [(3, name.to_owned()), (5, format!("{name}-5"))] {
             shell.output(&format!("seq -f %g:v 20 | klamm produce {expected} -K: --partitioner {name}"));
             let said = shell.output(&format!("klamm topic copy {name} {name}-k{count} -p {count} 2>&1"));
-            let page = console.post(&format!("/topics/{name}/copy"), &format!("to={name}-c{count}&most=99")).1;
+            let page = console.copy(name, &format!("to={name}-c{count}&most=99"));
             for (text, copy) in [(said, "k"), (page, "c")] {
                 assert_eq!(text.contains(&format!("partitioner {name}, which fits")), count == 5, "{text}");
                 assert_eq!(places(&format!("{name}-{copy}{count}")), places(&expected));

@@ -68,7 +68,7 @@ fn copies_and_downloads_have_only_committed_records_and_lists_mark_the_others() 
     assert_eq!(each(&listed["records"], "transaction"), json!([null, "aborted", "committed", "pending", null]));
     assert_eq!(console.json("/topics/t/0/1")["transaction"], "aborted");
     assert!(console.get("/topics/t/messages").1.contains(">aborted</span>"));
-    assert_eq!(console.post("/topics/t/copy", "to=copy&most=100").0, 200);
+    console.copy("t", "to=copy&most=100");
     let copied = console.json("/topics/copy/messages?from=oldest");
     assert_eq!(each(&copied["records"], "payload"), json!(["plain", "committed"]));
     assert_eq!(console.get("/topics/t/download?format=jsonl").1.lines().count(), 2);

@@ -4,6 +4,7 @@ mod client_metrics;
 pub mod cluster;
 mod events;
 pub mod findings;
+mod forms;
 mod guards;
 mod json;
 mod other_brokers;

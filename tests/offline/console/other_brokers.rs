@@ -66,7 +66,7 @@ fn records_are_searched_sent_and_copied_at_their_leader() {
 
     console.change("/topics/t/send", "key=e&value=new");
     assert_eq!(each(&console.json("/topics/t")["partitions"], "end_offset"), json!([5]));
-    assert!(console.post("/topics/t/copy", "to=copies&most=9&question=text%3Dnew").1.contains("1 record copied"));
+    assert!(console.copy("t", "to=copies&most=9&question=text%3Dnew").contains("1 record copied"));
     assert_eq!(cluster.local.json("/topics/copies/0/0")["payload"], "new");
 }
 

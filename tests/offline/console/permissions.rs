@@ -154,7 +154,7 @@ fn each_change_needs_the_acl_that_a_client_would_need() {
         assert_eq!(ada.post(path, fields).0, 403, "{path} {fields}");
         allow(&operator, "ada", operation, kind, "");
         let (status, text) = ada.post(path, fields);
-        assert!(matches!(status, 200 | 303), "{path} {fields}: {status} {text}");
+        assert_eq!(status, 303, "{path} {fields}: {status} {text}");
     }
     for (path, fields) in [
         ("/topics/open/copy", "to=closed&most=1"),

@@ -228,7 +228,7 @@ fn redrives_and_copies_keep_header_names_that_are_not_utf8() {
     produce_at(&mut client, &topic_with(&broker, "dlq.t", Vec::new()), 0, with_binary_header_name(), 0);
     let target = topic_with(&broker, "t", Vec::new());
     redrive(&console, "to=t");
-    assert_eq!(console.post("/topics/dlq.t/copy", "to=t&most=100").0, 200);
+    console.copy("dlq.t", "to=t&most=100");
     Shell::new(broker.address()).output("klamm redrive dlq.t --to t --again -y; klamm topic copy dlq.t t");
     let stored = fetch(&mut client, 12, &target, 0, 0).records.unwrap();
     assert_eq!(stored.windows(BINARY_NAME.len()).filter(|bytes| *bytes == BINARY_NAME).count(), 4);

@@ -53,6 +53,7 @@ pub const CONSOLE: &[Route] = &[
     ("/topics/{topic}/{partition}/{offset}/value", "GET /topics/salaries/0/0/value", Record),
     ("/topics/{topic}/send", "GET /topics/salaries/send", Guarded),
     ("/topics/{topic}/send", "POST /topics/salaries/send value=v", Change),
+    ("/topics/{topic}/copy", "GET /topics/salaries/copy", Guarded),
     ("/topics/{topic}/copy", "POST /topics/salaries/copy to=salaries&most=1", Change),
     ("/topics/{topic}/redrive", "GET /topics/salaries/redrive", Guarded),
     ("/topics/{topic}/redrive", "POST /topics/salaries/redrive until=1", Change),

@@ -1,9 +1,11 @@
 //! Handles the forms that reset a group's offsets, after a preview, or delete the group.
 //!
 //! The preview is editable, in the format of `kafka-consumer-groups --from-file`: TOPIC,PARTITION,OFFSET.
+//!
+//! Invariant: a reset changes nothing if a partition of its plan is no longer as the preview showed it.
 
 use super::lookup::find;
-use super::{commit, group};
+use super::{commit, committed, group};
 use crate::client::admin::{Commits, Position, partition_key};
 use crate::client::{Destination, Isolation, OffsetSpec, Partition};
 use crate::console::address::{Address, group_address};
@@ -15,18 +17,21 @@ use crate::console::html::table::{Column, first, table};
 use crate::console::html::text::{count, counted, name};
 use crate::console::page::{Page, show};
 use crate::console::partition::AnyPartition;
-use crate::console::request::{Format, PageRequest, parse_time};
+use crate::console::request::{Format, PREVIEWED, PageRequest, outdated, parse_time};
 use crate::console::submission::Submission;
 use crate::error::HttpError;
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
-use crate::types::{GroupKind, Offset, PartitionIndex, TopicName, TopicPartition};
+use crate::types::{GroupKind, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use maud::{Html, html};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::ops::Range;
+
+/// The fields of the query that select a preview, besides the group.
+const QUESTION: [&str; 4] = ["to", "at", "topic", "partition"];
 
 /// Where a reset moves the offsets.
 fn parse_target(request: &PageRequest) -> Result<Position, HttpError> {
@@ -52,6 +57,9 @@ struct Preview {
     offsets: Vec<Change>,
     /// The partitions that keep their offsets, because they are offline.
     left_out: usize,
+    /// `TOPIC:PARTITION=STATE` for each partition in `offsets`, with its [`partition_state`].
+    #[serde(skip)]
+    states: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -79,6 +87,7 @@ fn build_preview(request: &PageRequest, target: Position) -> Result<Preview, Htt
     let topic = request.param("topic");
     let index = request.param("partition");
     let mut current = BTreeMap::new();
+    let mut states = Vec::new();
     let mut left_out = 0;
     for lag in group.partitions.iter().filter(|_| group.kind != GroupKind::Share) {
         let name = &lag.partition;
@@ -89,6 +98,8 @@ fn build_preview(request: &PageRequest, target: Position) -> Result<Preview, Htt
         }
         if lag.end.is_some() && brokers::leader(request, name.topic.as_str(), name.partition).is_some() {
             current.insert(partition_key(name), lag.position().unwrap_or(Offset::ZERO).0);
+            let state = partition_state(request, name.topic.as_str(), lag.committed.map(|offset| offset.0));
+            states.push(format!("{}:{}={state}", name.topic, name.partition));
         } else {
             left_out += 1;
         }
@@ -102,7 +113,13 @@ fn build_preview(request: &PageRequest, target: Position) -> Result<Preview, Htt
         let from = *current.get(&name)?;
         Some(Change { topic: name.0, partition: name.1, from, to })
     });
-    Ok(Preview { group: group.id.to_string(), members: group.members, offsets: offsets.collect(), left_out })
+    Ok(Preview { group: group.id.to_string(), members: group.members, offsets: offsets.collect(), left_out, states })
+}
+
+/// What the new offset of a partition was chosen for: the id of its topic, and the group's commit.
+fn partition_state(request: &PageRequest, topic: &str, committed: Option<i64>) -> String {
+    let id = request.services().image().topic(topic).map_or(TopicId::NONE, |topic| topic.id);
+    format!("{id}:{}", committed.unwrap_or(-1).max(-1))
 }
 
 impl Page for Preview {
@@ -144,6 +161,8 @@ impl Page for Preview {
             }
             (form.post("group/reset", html! {
                 (hidden("id", &self.group))
+                @for field in QUESTION { (hidden(field, request.param(field))) }
+                (form.previewed(PREVIEWED, &self.states.join(" ")))
                 (form.field("plan", "New offsets, one TOPIC,PARTITION,OFFSET per line. Edit them if needed.")
                     .value(&plan).class("whole code").area(self.offsets.len().clamp(3, 20)))
                 button { "Reset offsets" }
@@ -160,9 +179,12 @@ fn submitted_group_address(submission: &Submission) -> Address {
 }
 
 pub(super) async fn reset(submission: Submission) -> Response {
-    let changed = submission.blocking(try_reset).await;
-    let page = submitted_group_address(&submission);
-    submission.respond(changed, page, |request| build_preview(request, Position::Committed(0))).await
+    let changed = submission.once_blocking(try_reset).await;
+    let page = submitted_group_address(&submission).at("group/reset");
+    let page = QUESTION.iter().fold(page, |page, field| page.with(field, submission.fields.get(field)));
+    let preview =
+        |request: &PageRequest| build_preview(request, parse_target(request).unwrap_or(Position::Committed(0)));
+    submission.respond(changed, page, preview).await
 }
 
 fn try_reset(submission: &Submission) -> Result<String, HttpError> {
@@ -174,6 +196,7 @@ fn try_reset(submission: &Submission) -> Result<String, HttpError> {
         let (partition, offset) = parse_position(request, line).map_err(|error| error.in_field("plan"))?;
         commits.insert(partition_key(&partition), (offset.0, String::new()));
     }
+    check_unchanged(submission, id, &commits)?;
     commit(request, id, &commits).map_err(|error| {
         let error = error.cause();
         HttpError::conflict(format!(
@@ -182,6 +205,28 @@ fn try_reset(submission: &Submission) -> Result<String, HttpError> {
     })?;
     info!(group = %id, client_id = CLIENT_ID, principal = %request.viewer.principal(), user = request.viewer.user(), "offsets reset from the console");
     Ok(group_address(id))
+}
+
+/// Checks that the partitions of the plan are as its preview showed them. Lines that the user has added had no preview.
+fn check_unchanged(submission: &Submission, id: &str, plan: &Commits) -> Result<(), HttpError> {
+    let request = &submission.request;
+    let previewed = submission.fields.get(PREVIEWED).split(' ');
+    let previewed: BTreeMap<&str, &str> = previewed.filter_map(|entry| entry.split_once('=')).collect();
+    if previewed.is_empty() {
+        return Ok(());
+    }
+    let commits = committed(request, id)?;
+    for partition in plan.keys() {
+        let (topic, index) = partition;
+        let current = partition_state(request, topic, commits.get(partition).map(|(offset, _)| *offset));
+        if previewed.get(format!("{topic}:{index}").as_str()).is_some_and(|state| *state != current) {
+            return Err(outdated(&format!(
+                "The group's offset in partition {index} of topic {topic} has changed since the preview, or the topic was \
+                 created again. Nothing was reset. Check the new preview."
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Parses and checks a line of the plan.
@@ -214,7 +259,7 @@ fn parse_offset(line: &str) -> Option<(TopicPartition, Offset)> {
 }
 
 pub(super) async fn delete(submission: Submission) -> Response {
-    let deleted = submission.blocking(try_delete).await;
+    let deleted = submission.once_blocking(try_delete).await;
     let page = submitted_group_address(&submission);
     submission.respond(deleted, page, group::build).await
 }

@@ -44,7 +44,7 @@ pub(super) fn build(request: &PageRequest) -> Result<GroupSettings, HttpError> {
 }
 
 pub(super) async fn change(submission: Submission) -> Response {
-    let changed = try_change(&submission).await;
+    let changed = submission.once(async |submission| try_change(&submission).await).await;
     let page = submission.request.address.clone();
     submission.respond(changed, page, build).await
 }

@@ -22,9 +22,10 @@ impl<'a> Form<'a> {
 
     /// The form element around the fields of a change.
     pub(in crate::console) fn post(&self, action: &str, fields: Html) -> Html {
+        let token = self.request.state.gate.forms.new_token(self.request.viewer.user().unwrap_or_default());
         html! {
             form.fields method="post" action=(action) data-form=(self.id) {
-                input type="hidden" name="token" value=(self.request.state.gate.token(&self.request.viewer));
+                input type="hidden" name="token" value=(token);
                 input type="hidden" name="form" value=(self.id);
                 (fields)
                 (self.error())
@@ -35,6 +36,12 @@ impl<'a> Form<'a> {
     /// The form element around fields that ask for another page.
     pub(in crate::console) fn get(&self, action: &str, fields: Html) -> Html {
         html! { form.fields action=(action) data-form=(self.id) { (fields) (self.error()) } }
+    }
+
+    /// A hidden field with the state that a confirmation refers to. A rejected form keeps it, as it keeps the input that was based on it.
+    pub(in crate::console) fn previewed(&self, name: &str, state: &str) -> Html {
+        let kept = self.rejection().and_then(|rejection| rejection.fields.all(name).next());
+        hidden(name, kept.unwrap_or(state))
     }
 
     /// A box that opens to show the form.
@@ -52,7 +59,7 @@ impl<'a> Form<'a> {
     }
 
     fn rejection(&self) -> Option<&Rejection> {
-        self.request.rejection.as_deref().filter(|rejection| rejection.form == self.id)
+        self.request.rejection.as_deref().filter(|rejection| rejection.form == self.id && !rejection.is_outdated())
     }
 
     /// The error, unless it has been rendered.

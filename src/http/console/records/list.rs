@@ -6,18 +6,20 @@ use super::presenter::Presenter;
 use super::query::{RECORDS_DEFAULT, continue_at, missing_partitions, page_search};
 use super::read::with_record;
 use super::record::Record;
+use super::running_page::{HTML, RESULTS, split_page, stop_form};
 use super::search::{Search, SearchEvent, SearchProgress, StartAt};
 use super::searches::SearchSlot;
-use super::stream::{HTML, RESULTS, Stream, split_page};
+use super::stream::Stream;
 use super::timeline::Timeline;
 use crate::console::address::Address;
 use crate::console::html::form::{Form, hidden};
 use crate::console::html::layout::{Precision, moment};
 use crate::console::html::text::{bytes, count, counted, iso_time, line};
 use crate::console::page::{status, whole};
-use crate::console::request::{Format, PageRequest};
+use crate::console::request::{Format, PREVIEWED, PageRequest};
 use crate::console::topics;
 use crate::error::HttpError;
+use crate::metadata::Topic;
 use crate::security::Operation;
 use crate::types::Offset;
 use axum::extract::Path;
@@ -42,7 +44,8 @@ pub(super) async fn show(request: PageRequest, Path(topic): Path<String>) -> Res
 }
 
 pub(super) fn respond(request: &PageRequest, topic: &str) -> Result<Response, HttpError> {
-    let partitions = topics::find(request, topic, Operation::Read)?.partitions.len();
+    let source = topics::find(request, topic, Operation::Read)?;
+    let partitions = source.partitions.len();
     let slot = SearchSlot::take(request)?;
     let search = match page_search(request, topic, &request.address.query) {
         Ok(search) => search,
@@ -79,7 +82,7 @@ pub(super) fn respond(request: &PageRequest, topic: &str) -> Result<Response, Ht
             (timeline.render(&address, if let StartAt::Time(at) = search.start_at { Some(at) } else { None }))
         }
         @if let Some(missing) = &missing { p.problem { (missing) } }
-        (actions(request, topic, &search))
+        (actions(request, &source, &search))
         (results(&address, &search, &slot))
     };
     let (start, end) = split_page(request, &topics::head(request, topic, "Records"), &content);
@@ -146,7 +149,8 @@ fn offered_columns(search: &Search) -> Vec<String> {
 }
 
 /// Links that add and remove columns, downloads, and the form that copies the matching records.
-fn actions(request: &PageRequest, topic: &str, search: &Search) -> Html {
+fn actions(request: &PageRequest, source: &Topic, search: &Search) -> Html {
+    let topic = source.name.as_str();
     let address = &request.address;
     let chosen = columns::names(request.param("columns"));
     let toggled = |name: &str| {
@@ -173,6 +177,7 @@ fn actions(request: &PageRequest, topic: &str, search: &Search) -> Html {
             @if request.services().config.admin.may_write && !is_live && !search.presenter.has_masks() {
                 (copy.panel("Copy to a topic", copy.post(&format!("topics/{topic}/copy"), html! {
                     (hidden("question", address.to_string().split_once('?').map_or("", |(_, query)| query)))
+                    (copy.previewed(PREVIEWED, &topics::previewed_state(source)))
                     p.whole { "Copies all matching records, oldest first, without those of aborted transactions and up to the first open one. They keep their timestamps, and their partitions if both topics have equally many." }
                     (copy.field("to", "Target topic").class("wide").required().text())
                     (copy.field("most", "Maximum number").value("1000").required().text())
@@ -187,9 +192,7 @@ fn results(address: &Address, search: &Search, slot: &SearchSlot) -> Html {
     let has_content = !search.presenter.hides_records;
     html! {
         div.results {
-            // The response goes to a hidden frame. If it replaced this page, the browser would stop loading the search.
-            iframe name="stopped" title="Stop" hidden {}
-            form.stop method="post" action="stop" target="stopped" { (hidden("search", slot.id.to_string())) button.secondary { "Stop searching" } }
+            (stop_form(slot.id, "Stop searching"))
             table.records aria-label="Records" {
                 thead { tr {
                     th.value { "Value" }

@@ -4,6 +4,7 @@
 
 mod columns;
 mod conditions;
+mod copies;
 mod copy;
 mod download;
 mod list;
@@ -15,6 +16,7 @@ mod read;
 mod record;
 mod redrive;
 mod redrive_errors;
+mod running_page;
 mod search;
 mod searches;
 mod send;
@@ -35,7 +37,7 @@ pub(super) fn routes() -> Router<Arc<AdminState>> {
         .route("/topics/{topic}/messages", get(list::show))
         .route("/topics/{topic}/download", get(download::download))
         .route("/topics/{topic}/send", named_page(send::build).post(send::send))
-        .route("/topics/{topic}/copy", post(copy::copy))
+        .route("/topics/{topic}/copy", get(copies::show).post(copy::copy))
         .route("/topics/{topic}/redrive", get(redrive::show).post(redrive::redrive))
         .route("/topics/{topic}/{partition}/{offset}", get(single::show))
         .route("/topics/{topic}/{partition}/{offset}/value", get(single::value))

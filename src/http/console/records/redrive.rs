@@ -1,6 +1,8 @@
 //! The page that sends dead letters back, after a preview.
 //!
-//! Invariant: conditions apply to the stored bytes, as in `klamm redrive`, so they are rejected where records are masked or hidden.
+//! Invariants:
+//! * conditions apply to the stored bytes, as in `klamm redrive`, so they are rejected where records are masked or hidden;
+//! * a confirmation sends the dead letters of its preview to the topics of its preview, or nothing.
 
 use super::conditions::FILTERS_MAX;
 use super::presenter::Presenter;
@@ -18,7 +20,7 @@ use crate::console::html::table::{Column, table};
 use crate::console::html::text::{counted, line, list};
 use crate::console::page::{self, Page};
 use crate::console::partition::offline;
-use crate::console::request::{Format, PageRequest};
+use crate::console::request::{Format, PREVIEWED, PageRequest};
 use crate::console::submission::Submission;
 use crate::console::topics;
 use crate::error::HttpError;
@@ -30,6 +32,7 @@ use crate::tools::redrive::{
 };
 use axum::extract::Path;
 use axum::response::Response;
+use crc32c::crc32c_append;
 use kafka_protocol::messages::FindCoordinatorRequest;
 use maud::{Html, html};
 use serde::Serialize;
@@ -62,6 +65,12 @@ struct Preview {
     has_unchecked: bool,
     #[serde(skip)]
     hints: Vec<String>,
+    /// Of the positions and targets of all dead letters that are sent.
+    #[serde(skip)]
+    checksum: u32,
+    /// The result of [`Preview::current_state`] when the preview ended.
+    #[serde(skip)]
+    state: String,
 }
 
 #[derive(Serialize)]
@@ -104,6 +113,7 @@ fn preview(request: &PageRequest, topic: &str) -> Result<Preview, HttpError> {
     let has_ended = request.wait(redrive.preview(Some(deadline), |entry| preview.add(request, entry)));
     preview.is_complete &= has_ended.map_err(|error| http_error(request, error))?;
     preview.until = redrive.ends();
+    preview.state = preview.current_state(request);
     preview.has_unchecked = !redrive.unchecked_topics().is_empty();
     preview.hints = conditions(query).filter_map(|text| Some(Filter::parse(text).ok()?.hint()?.to_owned())).collect();
     Ok(preview)
@@ -175,6 +185,15 @@ fn check_masks(request: &PageRequest, topic: &str, query: &Fields) -> Result<(),
 }
 
 impl Preview {
+    /// What the confirmation carries: which dead letters go where, and the ids of their topic and of the targets.
+    fn current_state(&self, request: &PageRequest) -> String {
+        let image = request.services().image();
+        let topics = [&self.topic].into_iter().chain(self.targets.keys());
+        let ids = topics.filter_map(|name| Some(image.topic(name)?.id.to_string()));
+        let checksum = ids.fold(self.checksum, |checksum, id| crc32c_append(checksum, id.as_bytes()));
+        format!("{}:{checksum}", self.targets.values().sum::<usize>())
+    }
+
     fn add(&mut self, request: &PageRequest, Entry { partition, offset, outcome }: Entry) {
         let mut value = None;
         let mut reason = None;
@@ -185,6 +204,8 @@ impl Preview {
                     value = letter.value.map(|value| line(&value, 120));
                     reason = letter.failure.map(|failure| line(failure.as_bytes(), 120));
                 }
+                let sent = format!("{partition}:{offset}:{} ", letter.topic);
+                self.checksum = crc32c_append(self.checksum, sent.as_bytes());
                 *self.targets.entry(letter.topic.clone()).or_default() += 1;
                 format!("to {}-{}", letter.topic, letter.partition.unwrap_or(0))
             }
@@ -262,6 +283,7 @@ impl Page for Preview {
                     (confirm.post(&action, html! {
                         (hidden("question", request.address.to_string().split_once('?').map_or("", |(_, query)| query)))
                         @for until in &self.until { (hidden("until", until)) }
+                        (hidden(PREVIEWED, &self.state))
                         p.whole { "This sends " (list(self.targets.iter().map(|(topic, count)| format!("{} to {topic}", counted(*count, "record"))))) "." }
                         button { "Send " (counted(total, "dead letter")) }
                     }))
@@ -274,8 +296,9 @@ impl Page for Preview {
 pub(super) async fn redrive(Path(topic): Path<String>, submission: Submission) -> Response {
     let mut page = Address::new(format!("topics/{}/redrive", encoded(&topic)));
     page.query = Fields::parse(submission.fields.get("question").as_bytes());
-    let sent = try_redrive(&submission, &topic, &page.query).await;
-    let next = sent.map(|sent| page.with("again", "").with("sent", &sent.to_string()).to_string());
+    let name = topic.clone();
+    let address = page.clone();
+    let next = submission.once(async move |submission| try_redrive(&submission, &name, &address).await).await;
     submission
         .respond(next, page.with("sent", ""), move |request| {
             check(request, &topic).and_then(|()| preview(request, &topic))
@@ -283,18 +306,20 @@ pub(super) async fn redrive(Path(topic): Path<String>, submission: Submission) -
         .await
 }
 
-async fn try_redrive(submission: &Submission, topic: &str, query: &Fields) -> Result<usize, HttpError> {
+async fn try_redrive(submission: &Submission, topic: &str, page: &Address) -> Result<String, HttpError> {
     check(&submission.request, topic)?;
     let until = submission.fields.all("until").map(str::parse).collect::<Result<Vec<i64>, _>>();
     let until = until.map_err(|_| HttpError::invalid("until", "Open the preview again."))?;
     // This creates the topic for committed offsets, if no group has done so.
     send(&submission.request, 4, FindCoordinatorRequest::default().with_coordinator_keys(vec![text(GROUP)])).await?;
     let topic = topic.to_owned();
-    let query = query.clone();
-    submission.request.blocking(move |request| run(request, &topic, &query, &until)).await
+    let query = page.query.clone();
+    let sent = submission.blocking(move |submission| run(submission, &topic, &query, &until)).await?;
+    Ok(page.with("again", "").with("sent", &sent.to_string()).to_string())
 }
 
-fn run(request: &PageRequest, topic: &str, query: &Fields, until: &[i64]) -> Result<usize, HttpError> {
+fn run(submission: &Submission, topic: &str, query: &Fields, until: &[i64]) -> Result<usize, HttpError> {
+    let request = &submission.request;
     let _slot = SearchSlot::take(request)?;
     let began = Instant::now();
     while let Err(error) = groups::committed(request, GROUP) {
@@ -306,11 +331,12 @@ fn run(request: &PageRequest, topic: &str, query: &Fields, until: &[i64]) -> Res
         }
         std::thread::sleep(Duration::from_millis(20));
     }
-    // A second click waits, and then finds nothing to send.
+    // A redrive from another page waits, and then finds that its preview is outdated.
     let _alone = request.running.redrive.lock();
     let guard = guard(request, query);
     let mut redrive = start(request, topic, query, &guard)?;
     redrive.end_at(until);
+    check_unchanged(submission, topic, &mut redrive)?;
     let router = request.services().router_for(client(request), CLIENT_ID).with_timeout(CHANGE_TIMEOUT);
     // One at a time, so that a refused record makes the next redrive repeat no other one.
     let delivery = Delivery { router: router.clone(), in_flight_max: 1, now: &|| request.now().0 };
@@ -318,4 +344,19 @@ fn run(request: &PageRequest, topic: &str, query: &Fields, until: &[i64]) -> Res
     let sent = request.wait(redrive.send(delivery, producer, drop)).map_err(|error| http_error(request, error))?;
     info!(topic, records = sent, user = request.viewer.user(), "dead letters sent from the console");
     Ok(sent)
+}
+
+/// Repeats the preview up to its former end. Progress, retention, transactions and new topics can each change what a redrive sends.
+fn check_unchanged(submission: &Submission, topic: &str, redrive: &mut Redrive<'_>) -> Result<(), HttpError> {
+    if !submission.fields.has(PREVIEWED) {
+        return Ok(());
+    }
+    let request = &submission.request;
+    let mut preview = Preview { topic: topic.into(), ..Preview::default() };
+    let repeated = request.wait(redrive.preview(None, |entry| preview.add(request, entry)));
+    repeated.map_err(|error| http_error(request, error))?;
+    submission.check_previewed(
+        &preview.current_state(request),
+        "The dead letters or their topics have changed since the preview. Nothing was sent. Check the new preview.",
+    )
 }

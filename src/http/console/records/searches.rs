@@ -3,6 +3,7 @@
 //! Invariant: a request takes its slot before it compiles a condition. Otherwise such requests could occupy the blocking threads, which
 //! syncs and health checks need too.
 
+use super::copies::Copies;
 use crate::console::address::Fields;
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
@@ -19,7 +20,11 @@ const OWN_SEARCHES_MAX: usize = 4;
 
 /// The running searches. Their ids are random, so that only its viewer can stop one.
 #[derive(Debug, Default)]
-pub(crate) struct Searches(Mutex<HashMap<Uuid, RunningSearch>>);
+pub(crate) struct Searches {
+    running: Mutex<HashMap<Uuid, RunningSearch>>,
+    /// The searches that copy records, also for a while after their end.
+    pub(super) copies: Copies,
+}
 
 #[derive(Debug)]
 struct RunningSearch {
@@ -40,7 +45,7 @@ impl SearchSlot {
     /// Registers a new search, unless too many are running.
     pub(super) fn take(request: &PageRequest) -> Result<SearchSlot, HttpError> {
         let searches = request.running.searches.clone();
-        let mut running = request.running.searches.0.lock();
+        let mut running = request.running.searches.running.lock();
         let viewer = request.viewer.user().map_or_else(|| request.viewer.peer.ip().to_string(), str::to_owned);
         let own = running.values().filter(|search| search.viewer == viewer).count();
         if running.len() >= request.services().config.max_memory.searches() || own >= OWN_SEARCHES_MAX {
@@ -56,14 +61,14 @@ impl SearchSlot {
 
 impl Drop for SearchSlot {
     fn drop(&mut self) {
-        self.searches.0.lock().remove(&self.id);
+        self.searches.running.lock().remove(&self.id);
     }
 }
 
 /// Stops a search if it is still running. Its page stays open and is completed.
 pub(super) async fn stop(request: PageRequest, form: Bytes) -> StatusCode {
     let id = Fields::parse(&form).get("search").parse().unwrap_or_default();
-    if let Some(search) = request.running.searches.0.lock().get(&id) {
+    if let Some(search) = request.running.searches.running.lock().get(&id) {
         search.stop.cancel();
     }
     StatusCode::NO_CONTENT

@@ -269,7 +269,7 @@ fn check_subjects(subjects: &Subjects, record: &RecordContent) -> Result<(), Htt
 
 pub(super) async fn send(Path(topic): Path<String>, submission: Submission) -> Response {
     let name = topic.clone();
-    let sent = submission.blocking(move |submission| try_send(submission, &name)).await;
+    let sent = submission.once_blocking(move |submission| try_send(submission, &name)).await;
     let page = Address::new(format!("topics/{}/send", encoded(&topic)));
     submission.respond(sent, page, move |request| build(request, &topic)).await
 }

@@ -5,35 +5,20 @@
 //! * it ends when its viewer's right to read does.
 
 use super::permit::Permit;
+use super::running_page::unbuffered;
 use super::search::{Disconnected, Search, SearchEvent};
 use super::searches::SearchSlot;
-use crate::console::html::layout::Head;
-use crate::console::page::whole;
-use crate::console::request::PageRequest;
 use crate::error::HttpError;
 use crate::system::lower_thread_priority;
 use axum::body::{Body, Bytes};
-use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderName, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::http::StatusCode;
+use axum::response::Response;
 use futures_util::stream::poll_fn;
-use maud::Html;
 use std::io;
 use tokio::sync::mpsc;
 
 /// Chunks of a response that are buffered for a slow browser.
 const CHUNKS_MAX: usize = 16;
-/// Marks the place in a page where the results are streamed.
-pub(super) const RESULTS: Html = Html::from_already_escaped_const(RESULTS_MARK);
-const RESULTS_MARK: &str = "<!--results-->";
-pub(super) const HTML: &str = "text/html; charset=utf-8";
-
-/// The parts of a page before and after [`RESULTS`].
-pub(super) fn split_page(request: &PageRequest, head: &Head, content: &Html) -> (String, String) {
-    let page = whole(request, head, content).into_string();
-    let (before, after) = page.split_once(RESULTS_MARK).expect("the content contains the marker");
-    (before.to_owned(), after.to_owned())
-}
 
 /// A search whose response has not begun.
 pub(super) struct Stream {
@@ -51,30 +36,37 @@ impl Stream {
         self,
         mut render: impl FnMut(&SearchEvent) -> io::Result<String> + Send + 'static,
     ) -> Result<Response, HttpError> {
-        let Stream { slot, mut permit, search, content_type, start } = self;
+        let Stream { slot, permit, search, content_type, start } = self;
         let (sender, mut chunks) = mpsc::channel::<io::Result<Bytes>>(CHUNKS_MAX);
         sender.try_send(Ok(start.into())).expect("the channel is still empty");
-        let work = move || {
-            lower_thread_priority();
-            let mut send = |event: SearchEvent| match render(&event) {
-                Ok(text) if text.is_empty() && !sender.is_closed() => Ok(()),
-                Ok(text) => sender.blocking_send(Ok(text.into())).map_err(|_| Disconnected),
-                Err(error) => sender.blocking_send(Err(error)).map_or(Err(Disconnected), |()| Err(Disconnected)),
-            };
-            let mut emit = |event: SearchEvent| match permit.check() {
-                Ok(()) => send(event),
-                Err(cause) => send(SearchEvent::Refused(cause)).and(Err(Disconnected)),
-            };
-            // If the browser has disconnected, nobody needs the result.
-            let _ = search.run(slot.stop.clone(), &mut emit);
-            // Before the response ends, so that the viewer's next search finds the slot free.
-            drop(slot);
-        };
-        std::thread::Builder::new().name("search".into()).spawn(work).map_err(|error| {
-            HttpError::new(StatusCode::SERVICE_UNAVAILABLE, format!("Could not start the search: {error}."))
+        spawn_search(slot, permit, search, move |event| match render(&event) {
+            Ok(text) if text.is_empty() && !sender.is_closed() => Ok(()),
+            Ok(text) => sender.blocking_send(Ok(text.into())).map_err(|_| Disconnected),
+            Err(error) => sender.blocking_send(Err(error)).map_or(Err(Disconnected), |()| Err(Disconnected)),
         })?;
-        // By default, nginx buffers a response until it is complete.
-        let headers = [(CONTENT_TYPE, content_type), (HeaderName::from_static("x-accel-buffering"), "no")];
-        Ok((headers, Body::from_stream(poll_fn(move |context| chunks.poll_recv(context)))).into_response())
+        Ok(unbuffered(content_type, Body::from_stream(poll_fn(move |context| chunks.poll_recv(context)))))
     }
+}
+
+/// Runs a search on its own thread, and calls `send` with each event. `send` is dropped after the slot is free.
+pub(super) fn spawn_search(
+    slot: SearchSlot,
+    mut permit: Permit,
+    search: Search,
+    mut send: impl FnMut(SearchEvent) -> Result<(), Disconnected> + Send + 'static,
+) -> Result<(), HttpError> {
+    let work = move || {
+        lower_thread_priority();
+        let mut emit = |event: SearchEvent| match permit.check() {
+            Ok(()) => send(event),
+            Err(cause) => send(SearchEvent::Refused(cause)).and(Err(Disconnected)),
+        };
+        // If the browser has disconnected, nobody needs the result.
+        let _ = search.run(slot.stop.clone(), &mut emit);
+        // Before the response ends, so that the viewer's next search finds the slot free.
+        drop(slot);
+    };
+    std::thread::Builder::new().name("search".into()).spawn(work).map(drop).map_err(|error| {
+        HttpError::new(StatusCode::SERVICE_UNAVAILABLE, format!("Could not start the search: {error}."))
+    })
 }

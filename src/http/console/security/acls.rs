@@ -149,7 +149,7 @@ fn delete_form(request: &PageRequest, acl: &Acl) -> Html {
 }
 
 pub(super) async fn create(submission: Submission) -> Response {
-    let created = try_create(&submission).await;
+    let created = submission.once(async |submission| try_create(&submission).await).await;
     submission.respond(created, Address::new("acls"), build).await
 }
 
@@ -199,7 +199,7 @@ fn parse(submission: &Submission) -> Result<Acl, HttpError> {
 }
 
 pub(super) async fn delete(submission: Submission) -> Response {
-    let deleted = try_delete(&submission).await;
+    let deleted = submission.once(async |submission| try_delete(&submission).await).await;
     submission.respond(deleted, Address::new("acls"), build).await
 }
 

@@ -125,7 +125,7 @@ impl Page for Quotas {
 }
 
 pub(super) async fn set(submission: Submission) -> Response {
-    let changed = try_set(&submission).await;
+    let changed = submission.once(async |submission| try_set(&submission).await).await;
     submission.respond(changed, Address::new("quotas"), build).await
 }
 

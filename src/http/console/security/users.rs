@@ -123,7 +123,7 @@ impl Page for Users {
 }
 
 pub(super) async fn set(submission: Submission) -> Response {
-    let saved = try_set(&submission).await;
+    let saved = submission.once(async |submission| try_set(&submission).await).await;
     submission.respond(saved, Address::new("users"), build).await
 }
 
@@ -155,7 +155,7 @@ async fn try_set(submission: &Submission) -> Result<String, HttpError> {
 }
 
 pub(super) async fn delete(submission: Submission) -> Response {
-    let deleted = try_delete(&submission).await;
+    let deleted = submission.once(async |submission| try_delete(&submission).await).await;
     submission.respond(deleted, Address::new("users"), build).await
 }
 

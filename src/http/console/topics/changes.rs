@@ -1,6 +1,6 @@
 //! Handles the forms that create, change, empty and delete topics.
 
-use super::{find, list, settings};
+use super::{find, find_previewed, list, settings};
 use crate::client::admin::LeaderIds;
 use crate::client::topic_name;
 use crate::config::{TOPIC_SETTINGS, check_topic_configs, unknown_name, without_unit};
@@ -22,11 +22,12 @@ use crate::wire::ErrorCode;
 use axum::extract::Path;
 use axum::response::Response;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::{CreatePartitionsRequest, DeleteTopicsRequest};
 use std::collections::BTreeMap;
 
 pub(super) async fn create(submission: Submission) -> Response {
-    let created = try_create(&submission).await;
+    let created = submission.once(async |submission| try_create(&submission).await).await;
     submission.respond(created, Address::new("topics"), list::build).await
 }
 
@@ -76,29 +77,33 @@ fn setting_value(name: &str, typed: &str) -> Result<String, String> {
 }
 
 pub(super) async fn change(Path(topic): Path<String>, submission: Submission) -> Response {
-    let changed = match submission.text("what") {
-        "set" => set(&submission, &topic).await,
-        _ if is_internal(&topic) => Err(HttpError::invalid(
+    let name = topic.clone();
+    let changed = submission.once(async move |submission| try_change(&submission, &name).await).await;
+    let page = Address::new(format!("topics/{}/settings", encoded(&topic)));
+    submission.respond(changed, page, move |request| settings::build(request, &topic)).await
+}
+
+async fn try_change(submission: &Submission, topic: &str) -> Result<String, HttpError> {
+    let next = match submission.text("what") {
+        "set" => set(submission, topic).await,
+        _ if is_internal(topic) => Err(HttpError::invalid(
             "what",
             "The broker needs this topic as it is, so only its settings can change here.",
         )),
-        "grow" => grow(&submission, &topic).await,
-        "empty" => empty(&submission, &topic).await,
-        "delete" => delete(&submission, &topic).await,
+        "grow" => grow(submission, topic).await,
+        "empty" => empty(submission, topic).await,
+        "delete" => delete(submission, topic).await,
         _ => Err(HttpError::invalid("what", "This change is unknown. Reload the page and try again.")),
-    };
-    if changed.is_ok() {
-        info!(
-            topic,
-            change = submission.text("what"),
-            client_id = CLIENT_ID,
-            principal = %submission.request.viewer.principal(),
-            user = submission.request.viewer.user(),
-            "topic changed from the console"
-        );
-    }
-    let page = Address::new(format!("topics/{}/settings", encoded(&topic)));
-    submission.respond(changed, page, move |request| settings::build(request, &topic)).await
+    }?;
+    info!(
+        topic,
+        change = submission.text("what"),
+        client_id = CLIENT_ID,
+        principal = %submission.request.viewer.principal(),
+        user = submission.request.viewer.user(),
+        "topic changed from the console"
+    );
+    Ok(next)
 }
 
 async fn set(submission: &Submission, topic: &str) -> Result<String, HttpError> {
@@ -109,7 +114,7 @@ async fn set(submission: &Submission, topic: &str) -> Result<String, HttpError> 
 }
 
 async fn grow(submission: &Submission, topic: &str) -> Result<String, HttpError> {
-    find(&submission.request, topic, Operation::Alter)?;
+    find_previewed(submission, topic, Operation::Alter)?;
     let count = submission.number("value", "the number of partitions")?;
     let count = count.ok_or_else(|| HttpError::invalid("value", "Enter the new number of partitions."))?;
     let more = CreatePartitionsTopic::default().with_name(topic_name(topic)).with_count(count).with_assignments(None);
@@ -122,17 +127,19 @@ async fn grow(submission: &Submission, topic: &str) -> Result<String, HttpError>
 }
 
 async fn delete(submission: &Submission, topic: &str) -> Result<String, HttpError> {
-    find(&submission.request, topic, Operation::Delete)?;
+    let id = find_previewed(submission, topic, Operation::Delete)?.id;
     submission.confirm(topic)?;
-    let change = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(topic)]).with_timeout_ms(TIMEOUT_MS);
-    for result in send(&submission.request, 5, change).await?.responses {
+    // By its id, because this broker's metadata may not show yet that the name belongs to a new topic.
+    let deleted = DeleteTopicState::default().with_name(None).with_topic_id(id.0);
+    let change = DeleteTopicsRequest::default().with_topics(vec![deleted]).with_timeout_ms(TIMEOUT_MS);
+    for result in send(&submission.request, 6, change).await?.responses {
         check(&submission.request, result.error_code, result.error_message.as_deref())?;
     }
     Ok("topics".into())
 }
 
 async fn empty(submission: &Submission, name: &str) -> Result<String, HttpError> {
-    let topic = find(&submission.request, name, Operation::Delete)?;
+    let topic = find_previewed(submission, name, Operation::Delete)?;
     submission.confirm(name)?;
     submission.request.blocking(move |request| delete_records(request, &topic)).await?;
     Ok(format!("topics/{name}"))

@@ -2,6 +2,7 @@
 
 use crate::console::html::layout::{Head, Section};
 use crate::console::request::PageRequest;
+use crate::console::submission::Submission;
 use crate::error::HttpError;
 use crate::metadata::Topic;
 use crate::security::{Operation, Resource};
@@ -20,6 +21,26 @@ pub(in crate::console) fn find(
         let names = image.topics().map(|topic| topic.name.as_str());
         HttpError::unknown_name("topic", name, names.filter(|name| request.may_describe(Resource::Topic(name))))
     })
+}
+
+/// What a confirmation carries of the topic that its page showed.
+pub(in crate::console) fn previewed_state(topic: &Topic) -> String {
+    format!("{}:{}", topic.id, topic.partitions.len())
+}
+
+/// Like [`find`], but fails if the topic no longer has the [`previewed_state`] of the submitted form.
+pub(in crate::console) fn find_previewed(
+    submission: &Submission,
+    name: &str,
+    operation: Operation,
+) -> Result<Arc<Topic>, HttpError> {
+    let topic = find(&submission.request, name, operation)?;
+    submission.check_previewed(
+        &previewed_state(&topic),
+        "This topic was created again, or got more partitions, after the page was loaded. Nothing was changed. Check the topic \
+         before you submit the form again.",
+    )?;
+    Ok(topic)
 }
 
 /// The head of a topic's pages, with the tabs that the viewer may open.

@@ -12,7 +12,7 @@ use crate::AdminState;
 use axum::Router;
 use axum::routing::post;
 pub(super) use list::is_internal;
-pub(super) use lookup::{find, head};
+pub(super) use lookup::{find, find_previewed, head, previewed_state};
 pub(super) use row::{TopicRow, rows};
 use std::sync::Arc;
 

@@ -1,13 +1,13 @@
 //! The effective settings of a topic, edited in place, and the forms that add partitions and delete.
 
-use super::{find, head};
+use super::{find, head, previewed_state};
 use crate::config::{Disposition, TOPIC_SETTINGS, topic_entries};
 use crate::console::html::form::{Form, hidden};
 use crate::console::html::layout::Head;
 use crate::console::html::table::table;
 use crate::console::html::text::counted;
 use crate::console::page::Page;
-use crate::console::request::PageRequest;
+use crate::console::request::{PREVIEWED, PageRequest};
 use crate::console::setting_form;
 use crate::console::settings::{COLUMNS, Setting, SettingSource};
 use crate::error::HttpError;
@@ -31,6 +31,9 @@ pub(super) struct TopicSettings {
     topic: String,
     partitions: usize,
     settings: Vec<Setting>,
+    /// Its [`previewed_state`].
+    #[serde(skip)]
+    state: String,
 }
 
 pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicSettings, HttpError> {
@@ -40,6 +43,7 @@ pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicSettings, 
         topic: name.into(),
         partitions: topic.partitions.len(),
         settings: entries.into_iter().map(Setting::new).collect(),
+        state: previewed_state(&topic),
     })
 }
 
@@ -95,6 +99,7 @@ impl TopicSettings {
             let form = Form::new(request, what);
             let fields = html! {
                 (hidden("what", what))
+                (form.previewed(PREVIEWED, &self.state))
                 p.whole { (warning) " This cannot be undone." }
                 (form.field("name", "Type the topic's name to confirm").class("wide").required().text())
                 button.danger { (title) }
@@ -106,6 +111,7 @@ impl TopicSettings {
             @if request.may_change(Operation::Alter, topic) {
                 (form.panel("Add partitions", form.post(&self.action(), html! {
                     (hidden("what", "grow"))
+                    (form.previewed(PREVIEWED, &self.state))
                     p.whole { "New records of a key may go to another partition than its old ones. Partitions cannot be removed." }
                     (form.field("value", "New number of partitions").value(&partitions).required().text())
                     button { "Add partitions" }
