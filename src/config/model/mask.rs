@@ -5,7 +5,7 @@
 //! name of an Avro union. So it does if a path takes too much work. A path beyond the limits of the parser, or without a valid
 //! regular expression in quotes in `match()` or `search()`, masks even plain text.
 //!
-//! Masking a field sorts the value's fields, and rounds numbers that do not fit into 64 bits.
+//! Masking a field leaves all other bytes of the value as they are.
 
 use crate::types::json_path::{JsonPath, SyntaxError};
 
@@ -100,7 +100,8 @@ mod tests {
         let nested = |levels| format!("$[?{}@.a{}]", r"(@.b=='\')' && ".repeat(levels), ")".repeat(levels));
         let field = |path: &str| Mask::parse(path).unwrap().field;
         assert!(matches!(field(&nested(15)), MaskedField::Path(_)));
-        for path in [&nested(16), &nested(5000), "$[?match(@.a, @.b)]", "$[?@.a == 123456789012345678901234567890]"] {
+        assert!(matches!(field("$[?@.a == 123456789012345678901234567890]"), MaskedField::Path(_)));
+        for path in [&nested(16), &nested(5000), "$[?match(@.a, @.b)]"] {
             assert_eq!(field(path), MaskedField::Value, "{path}");
             assert!(Mask::parse(path).unwrap().warning.unwrap().contains("hides whole values"));
         }

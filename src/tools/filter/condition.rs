@@ -1,10 +1,11 @@
 //! A parsed condition, and how it applies to a record.
 //!
-//! Invariant: all terms of a condition share one parsed value and one limit of work.
+//! Invariant: all conditions on a record share one parsed value, and all terms of a condition share one limit of work.
 
 use crate::record::RecordView;
-use crate::types::json_path::{Budget, Document, JsonPath, Operator, Pattern, TooExpensive, constant};
-use serde_json::Value;
+use crate::types::json_path::{
+    Budget, Constant, Document, JsonPath, JsonValue, Node, Number, Operator, Pattern, TooExpensive,
+};
 use std::cell::OnceCell;
 
 #[derive(Clone, Debug)]
@@ -40,13 +41,13 @@ pub(super) enum Test {
     /// Text equals `text`, and any other JSON equals `json`.
     Equals {
         text: String,
-        json: Option<Value>,
+        json: Option<Constant>,
     },
     Matches(Pattern),
     /// Compares JSON of the same type.
-    Compares(Operator, Value),
+    Compares(Operator, Constant),
     /// Compares with a number, and also accepts a number in a text.
-    ComparesNumber(Operator, Value),
+    ComparesNumber(Operator, Constant),
 }
 
 impl Condition {
@@ -83,36 +84,35 @@ impl Test {
             Test::Exists => true,
             Test::Equals { text, .. } => found == text.as_bytes(),
             Test::Matches(pattern) => pattern.is_match(found, &mut budget.match_steps_left)?,
-            Test::Compares(operator, wanted) => operator.holds(utf8().map(Value::from).as_ref(), Some(wanted)),
-            Test::ComparesNumber(operator, wanted) => operator.holds(utf8().and_then(number).as_ref(), Some(wanted)),
+            Test::Compares(operator, wanted) => operator.holds(utf8().map(JsonValue::String), Some(wanted.value())),
+            Test::ComparesNumber(operator, wanted) => {
+                let number = utf8().and_then(|text| Number::parse(text.trim()));
+                operator.holds(number.map(JsonValue::Number), Some(wanted.value()))
+            }
         })
     }
 
-    fn holds_for_node(&self, node: &Value, budget: &mut Budget) -> Result<bool, TooExpensive> {
-        match (self, node) {
+    fn holds_for_node(&self, node: Node<'_>, budget: &mut Budget) -> Result<bool, TooExpensive> {
+        let value = node.value();
+        match (self, value) {
             (Test::Exists, _) => Ok(true),
-            (Test::Compares(operator, wanted), _) => Ok(operator.holds(Some(node), Some(wanted))),
-            (_, Value::String(text)) => self.holds_for_text(text.as_bytes(), budget),
-            (Test::Equals { json, .. }, _) => Ok(Operator::Equal.holds(Some(node), json.as_ref())),
-            (Test::Matches(_), Value::Null) => Ok(false),
+            (Test::Compares(operator, wanted), _) => Ok(operator.holds(Some(value), Some(wanted.value()))),
+            (_, JsonValue::String(text)) => self.holds_for_text(text.as_bytes(), budget),
+            (Test::Equals { json, .. }, _) => {
+                Ok(Operator::Equal.holds(Some(value), json.as_ref().map(Constant::value)))
+            }
+            (Test::Matches(_), JsonValue::Null) => Ok(false),
+            (Test::Matches(_), JsonValue::Number(_)) => self.holds_for_text(node.text().as_bytes(), budget),
             (Test::Matches(_), _) => self.holds_for_text(node.to_string().as_bytes(), budget),
-            (Test::ComparesNumber(operator, wanted), _) => Ok(operator.holds(Some(node), Some(wanted))),
+            (Test::ComparesNumber(operator, wanted), _) => Ok(operator.holds(Some(value), Some(wanted.value()))),
         }
     }
-}
-
-/// The number in a text, which may have leading zeros.
-pub(super) fn number(text: &str) -> Option<Value> {
-    let text = text.trim();
-    let double = text.parse::<f64>().ok()?;
-    let exact = text.parse::<i64>().ok().map(Value::from).or_else(|| constant(text).ok()?);
-    Some(exact.unwrap_or_else(|| double.into()))
 }
 
 /// Applies conditions to one record.
 pub(super) struct Evaluation<'a> {
     record: RecordView<'a>,
-    document: OnceCell<Result<Option<Document>, TooExpensive>>,
+    document: OnceCell<Result<Option<Document<'a>>, TooExpensive>>,
     budget: Budget,
 }
 
@@ -122,9 +122,14 @@ impl<'a> Evaluation<'a> {
     }
 
     pub(super) fn holds(&mut self, condition: &Condition) -> Result<bool, TooExpensive> {
+        self.budget = Budget::default();
+        self.part_holds(condition)
+    }
+
+    fn part_holds(&mut self, condition: &Condition) -> Result<bool, TooExpensive> {
         match condition {
-            Condition::Any(parts) => any(parts, |part| self.holds(part)),
-            Condition::All(parts) => Ok(!any(parts, |part| Ok(!self.holds(part)?))?),
+            Condition::Any(parts) => any(parts, |part| self.part_holds(part)),
+            Condition::All(parts) => Ok(!any(parts, |part| Ok(!self.part_holds(part)?))?),
             Condition::Term(term) => self.term_holds(term),
         }
     }
@@ -156,8 +161,8 @@ impl<'a> Evaluation<'a> {
     }
 
     /// The value, if a term has needed it and it is JSON.
-    pub(super) fn json(&self) -> Option<&Value> {
-        Some(&self.document.get()?.as_ref().ok()?.as_ref()?.root)
+    pub(super) fn json(&self) -> Option<Node<'_>> {
+        Some(self.document.get()?.as_ref().ok()?.as_ref()?.root())
     }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! Invariant: the parser takes linear time, and recurses at most [`DEPTH_MAX`] levels.
 
-use super::condition::{Condition, Subject, Term, Test, number};
-use crate::types::json_path::{DEPTH_MAX, JsonPath, Operator, Pattern, SyntaxError, WEIGHT_MAX, constant};
+use super::condition::{Condition, Subject, Term, Test};
+use crate::types::json_path::{Constant, DEPTH_MAX, JsonPath, Number, Operator, Pattern, SyntaxError, WEIGHT_MAX};
 use serde_json::Value;
 
 const AND: [&str; 2] = ["and", "&&"];
@@ -82,7 +82,7 @@ impl<'a> Parser<'a> {
         }
         let unclear = self.expected("a number such as 1234.5, or a text in quotes");
         let (text, _) = self.literal()?;
-        let as_number = |text: &str| number(text).filter(Value::is_number);
+        let as_number = |text: &str| Number::parse(text.trim()).map(Constant::from);
         match as_number(text) {
             Some(number) => Ok(Test::ComparesNumber(operator, number)),
             None if text.contains(AMOUNT_SIGNS) && as_number(&text.replace(AMOUNT_SIGNS, "")).is_some() => Err(unclear),
@@ -120,7 +120,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads a value. Returns its text, and its meaning as JSON unless it is in quotes.
-    fn literal(&mut self) -> Result<(&'a str, Option<Value>), SyntaxError> {
+    fn literal(&mut self) -> Result<(&'a str, Option<Constant>), SyntaxError> {
         if let Some(text) = self.quoted()? {
             return Ok((text, None));
         }
@@ -129,7 +129,7 @@ impl<'a> Parser<'a> {
         if text.split_once([' ', ',', '&', '|']).is_some_and(|(_, later)| later.contains(['=', '<', '>', '~'])) {
             return Err(unclear);
         }
-        Ok((text, constant(text)?))
+        Ok((text, Constant::parse(text)))
     }
 
     /// There are no escape sequences, so a regular expression keeps its backslashes.

@@ -3,10 +3,9 @@
 //! Invariant: once each of them has appeared, records after the first few cost nothing.
 
 use super::condition::{Evaluation, Subject, Term, Test};
-use super::{Document, Filter};
+use super::{Document, Filter, Node};
 use crate::record::RecordView;
 use crate::types::most_similar;
-use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// The records whose names are candidates for a suggestion.
@@ -58,7 +57,8 @@ impl MissingFields {
             && self.records <= SAMPLES_MAX
             && let Ok(Some(document)) = Document::parse(record.value.unwrap_or_default())
         {
-            self.hidden_field = ["value", "payload"].into_iter().find(|name| document.root.get(name).is_some());
+            self.hidden_field =
+                ["value", "payload"].into_iter().find(|name| document.root().fields_named(name).next().is_some());
         }
         if self.missing.is_empty() {
             return;
@@ -67,7 +67,9 @@ impl MissingFields {
         self.missing.retain(|(_, term)| evaluation.term_holds(term) == Ok(false));
         self.has_json |= evaluation.json().is_some();
         if self.records <= SAMPLES_MAX {
-            self.add_fields("", evaluation.json().unwrap_or(&Value::Null));
+            if let Some(root) = evaluation.json() {
+                self.add_fields("", root);
+            }
             for (name, _) in record.headers.take(NAMES_MAX) {
                 self.add_name(format!("header.{}", String::from_utf8_lossy(name)));
             }
@@ -97,12 +99,12 @@ impl MissingFields {
         }
     }
 
-    fn add_fields(&mut self, path: &str, json: &Value) {
-        if let Some(first) = json.get(0) {
+    fn add_fields(&mut self, path: &str, json: Node<'_>) {
+        if let Some(first) = json.item(0) {
             self.add_fields(&format!("{path}[*]"), first);
         }
-        for (name, field) in json.as_object().into_iter().flatten() {
-            let name = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
+        for field in json.fields() {
+            let name = if path.is_empty() { field.name().to_owned() } else { format!("{path}.{}", field.name()) };
             if self.add_name(name.clone()) {
                 self.add_fields(&name, field);
             }

@@ -22,11 +22,11 @@ mod missing;
 #[cfg(test)]
 mod tests;
 
-pub use crate::types::json_path::{Document, JsonPath, SyntaxError, TooExpensive};
+pub use crate::types::json_path::{Document, JsonPath, JsonValue, Node, NodeSet, SyntaxError, TooExpensive, unescape};
 pub use missing::MissingFields;
 
 use crate::record::RecordView;
-use crate::types::json_path::{Operator, Pattern, TEXT_BYTES_MAX, WEIGHT_MAX, constant};
+use crate::types::json_path::{Constant, Operator, Pattern, TEXT_BYTES_MAX, WEIGHT_MAX};
 use condition::{Condition, Evaluation, Subject, Term, Test};
 use expression::PatternParser;
 
@@ -119,8 +119,8 @@ impl Filter {
     /// # Errors
     /// As for [`all_match`](Filter::all_match).
     pub fn first_mismatch(filters: &[Filter], record: &RecordView<'_>) -> Result<Option<Mismatch>, TooExpensive> {
+        let mut evaluation = Evaluation::new(record);
         for filter in filters {
-            let mut evaluation = Evaluation::new(record);
             if !evaluation.holds(&filter.condition)? {
                 return Ok(Some(if evaluation.has_invalid_json() { Mismatch::InvalidJson } else { Mismatch::Differs }));
             }
@@ -158,14 +158,23 @@ fn parse_verbatim_path(text: &str) -> Result<Term, SyntaxError> {
     if wanted.starts_with(['=', '<', '>']) {
         return Err(SyntaxError::Expected { wanted: "a value", position: text.len() - wanted.len() });
     }
+    let wanted = wanted.trim();
+    let json = Constant::parse(wanted);
+    // `NaN` is a string in the JSON of Protobuf, and `12e45678` is more likely an ID than a number. Both meanings match.
+    if matches!(operator, Operator::Equal | Operator::Unequal)
+        && wanted.parse().is_ok_and(|double: f64| !double.is_finite())
+    {
+        let test = Test::Equals { text: wanted.to_owned(), json };
+        return Ok(Term { subject, test, is_negated: operator == Operator::Unequal });
+    }
     // Text that is not valid JSON is a string without quotes.
-    let wanted = constant(wanted.trim())?.unwrap_or_else(|| wanted.trim().into());
+    let wanted = json.unwrap_or_else(|| wanted.into());
     Ok(Term { subject, test: Test::Compares(operator, wanted), is_negated: false })
 }
 
 fn verbatim_hint(text: &str, term: &Term) -> Option<String> {
     let (left, wanted) = match (&term.subject, &term.test) {
-        (_, Test::Compares(_, wanted)) => ("", wanted.as_str()?),
+        (_, Test::Compares(_, wanted)) => ("", wanted.value().as_str()?),
         (Subject::Path { .. }, _) => return None,
         (Subject::Key | Subject::Value | Subject::Header(_), _) => text.split_once(['=', '~'])?,
     };

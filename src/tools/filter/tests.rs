@@ -189,7 +189,7 @@ fn apply(filter: &Filter, value: &str) -> Result<bool, TooExpensive> {
 }
 
 #[test]
-fn integers_of_64_bits_are_compared_exactly() {
+fn numbers_are_compared_exactly() {
     let value = r#"{"id": 9007199254740993, "top": 18446744073709551615, "half": 0.5, "ids": [9007199254740993]}"#;
     for (condition, expected) in [
         ("$.id == 9007199254740993", true),
@@ -207,12 +207,73 @@ fn integers_of_64_bits_are_compared_exactly() {
         ("$.half > 0", true),
         ("$.ids[?@ == 9007199254740992]", false),
         ("$.ids[?@ >= 9007199254740993]", true),
+        ("$.id == 9.007199254740993e15", true),
+        ("$.id > 9007199254740992.5", true),
+        ("$.top < 18446744073709551616", true),
     ] {
         assert_eq!(try_matches(condition, value), Ok(expected), "{condition}");
     }
-    assert!(Filter::parse("$.id == 18446744073709551616").unwrap_err().contains("64 bits"));
-    for number in ["9.007199254740993e15", "9007199254740992.5", "-9223372036854775809.0"] {
-        assert!(Filter::parse(&format!("$.id == {number}")).unwrap_err().contains("rounded"), "{number}");
+    let value =
+        r#"{"id": 12345678901234567890123, "sum": 1234567890123456.78, "price": 19.90, "text": "0.10000000000000001"}"#;
+    for (condition, expected) in [
+        ("id=12345678901234567890123", true),
+        ("id=12345678901234567890124", false),
+        ("sum=1234567890123456.78", true),
+        ("sum > 1234567890123456.77", true),
+        (r"price=19.9 and price ~ ^19\.90$", true),
+        ("text > 0.1", true),
+    ] {
+        assert_eq!(try_matches(condition, value), Ok(expected), "{condition}");
+    }
+}
+
+#[test]
+fn no_spelling_of_a_value_hides_its_fields() {
+    for value in [
+        r#"{"status": "paid", "weight": NaN, "range": [-Infinity, Infinity, 1e999]}"#,
+        "\u{feff}{\"status\": \"paid\"}",
+        r#"{"note": "cut \ud83d", "status": "paid"}"#,
+        r#"{"st\u0061tus": "p\u0061id"}"#,
+        r#"{"status": "paid", "status": "new"}"#,
+        r#"{"status": "new", "status": "paid"}"#,
+    ] {
+        for condition in ["status=paid", "$.status == paid", "$..status", "status ~ ^paid$"] {
+            assert_eq!(try_matches(condition, value), Ok(true), "{condition} in {value}");
+        }
+        assert_eq!(try_matches("status=sent", value), Ok(false), "{value}");
+    }
+}
+
+#[test]
+fn a_filter_holds_if_it_does_for_any_field_with_the_name() {
+    for (filter, expected) in [
+        ("@.k == 'a'", true),
+        ("@.k == 'bb'", true),
+        ("!(@.k == 'a')", true),
+        ("length(@.k) == 2", true),
+        ("match(@.k, 'a')", true),
+        ("@.k == 'c'", false),
+        ("!(@.k != 'c')", false),
+    ] {
+        assert_eq!(try_matches(&format!("$[?{filter}]"), r#"[{"k": "a", "k": "bb"}]"#), Ok(expected), "{filter}");
+    }
+    let repeated = format!("[{{{}\"k\":0}}]", "\"k\":0,".repeat(5000));
+    assert_eq!(try_matches("$[?length(@.k) != length(@.k)]", &repeated), Err(TooExpensive));
+}
+
+#[test]
+fn nan_and_infinity_can_be_found() {
+    let value = r#"{"nan": NaN, "top": Infinity, "word": "NaN", "hash": "12e45678"}"#;
+    for (condition, expected) in [
+        ("nan=NaN and word=NaN and nan != 1 and nan ~ ^NaN$", true),
+        ("nan > 0 or nan <= 0", false),
+        ("$.nan == NaN", true),
+        ("$.word == NaN", true),
+        ("$.nan != NaN", false),
+        ("top > 1e999", true),
+        ("$.hash == 12e45678", true),
+    ] {
+        assert_eq!(try_matches(condition, value), Ok(expected), "{condition}");
     }
 }
 
@@ -304,7 +365,9 @@ proptest! {
         let document = Document::parse(DOCUMENT.as_bytes()).unwrap().unwrap();
         let json: Value = serde_json::from_str(DOCUMENT).unwrap();
         let expected = serde_json_path::JsonPath::parse(&path).unwrap().query(&json).all();
-        prop_assert_eq!(JsonPath::parse(&path).unwrap().select(&document), Ok(expected));
+        let nodes = JsonPath::parse(&path).unwrap().select(&document).unwrap();
+        let found: Vec<Value> = nodes.iter().map(|node| serde_json::from_str(node.text()).unwrap()).collect();
+        prop_assert_eq!(found.iter().collect::<Vec<_>>(), expected);
     }
 
     #[test]

@@ -91,7 +91,7 @@ fn a_condition_names_the_first_value_whose_fields_it_cannot_read() {
     let shell = Shell::new(broker.address());
     shell.output(r#"printf '%s\n' '{"a":1}' text '{"a":1,"b":NaN}' '{"a":1' | klamm produce t"#);
     let errors = shell.run("klamm consume t -e --where a=1").errors;
-    assert!(errors.lines().count() == 1 && errors.contains("offset 2 is not valid JSON"), "{errors}");
+    assert!(errors.lines().count() == 1 && errors.contains("offset 3 is not valid JSON"), "{errors}");
 }
 
 #[test]

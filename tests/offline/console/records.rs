@@ -52,6 +52,31 @@ fn a_text_is_found_where_json_escapes_it() {
 }
 
 #[test]
+fn a_text_is_found_with_escaped_quotes_and_signs() {
+    let (broker, console) = start("");
+    let values = [r#"{"name": "Jos\u00e9 \"Pepe\""}"#, r#"{"name": "A \u0026 B"}"#, r#"INFO {"name": "A \u0026 B"#];
+    topic_with(&broker, "t", values.map(|value| record("k", value, &[])).into());
+    assert_eq!(found(&console, &[("text", "José \"Pepe\"")]), json!([0]));
+    assert_eq!(found(&console, &[("text", "A & B")]), json!([1, 2]));
+    assert_eq!(found(&console, &[("path", "$"), ("value", "José \"Pepe\"")]), json!([0]));
+}
+
+#[test]
+fn columns_keep_the_digits_of_numbers_beside_a_mask() {
+    let (broker, console) = start("mask = \"$..card\"");
+    let value = r#"{"a": 12345678901234567890123, "b": 1234567890123456.78, "c": 19.90, "d": NaN,
+        "pay": {"card": "secret"}, "pay": {"n": 1}}"#;
+    topic_with(&broker, "t", vec![record("k", format!("\u{feff}{value}"), &[])]);
+    let fields = query(&[("where", "a=12345678901234567890123"), ("columns", "a,b,c,d")]);
+    let digits = "12345678901234567890123,1234567890123456.78,19.90";
+    let csv = console.get(&format!("/topics/t/download?format=csv&{fields}")).1;
+    assert!(csv.ends_with(&format!(",{digits},NaN\r\n")) && !csv.contains("secret"), "{csv}");
+    let list = console.send("GET", &format!("/topics/t/messages?{fields}"), "application/json", "").1;
+    assert!(list.contains(&format!(r#""columns":[{digits},"NaN"]"#)) && !list.contains("secret"), "{list}");
+    assert_eq!(found(&console, &[("text", "secret")]), json!([]));
+}
+
+#[test]
 fn the_brokers_own_topics_have_no_schemas_and_cannot_be_deleted() {
     let (broker, console) = start("");
     let (topic, mut client) = (topic_with(&broker, "t", Vec::new()), Client::connect(broker.address()));
@@ -137,8 +162,8 @@ fn no_page_search_or_download_reveals_a_masked_field() {
     topic_with(&broker, "t", values.into_iter().chain(encoded).map(secret).collect());
     topic_with(&broker, "other", vec![secret(br#"{"card": "shown"}"#.to_vec())]);
     let shown = &console.json("/topics/t/messages?from=oldest&columns=card")["records"];
-    let order = r#"{"card":"***","id":7}"#;
-    assert_eq!(each(shown, "payload"), json!([order, "***", order, "***"]));
+    let payloads = [r#"{"id": 7, "card": "***"}"#, "***", r#"{"id":7,"card":"***"}"#, "***"];
+    assert_eq!(each(shown, "payload"), json!(payloads));
     assert_eq!((&shown[0]["key"], &shown[0]["headers"]), (&json!("***"), &json!(["Token", "***", "trace", "visible"])));
     for path in [
         "messages?columns=card,$",

@@ -118,11 +118,11 @@ prints a hint.
 In a decoded Avro record, the value of a union can be wrapped in an object that names its branch. Conditions ignore this wrapper, so
 `$.email` also finds the field in `{\"Updated\": {\"email\": …}}`.
 
-In comparisons with JSON fields, integers of up to 64 bits are exact, even if you write them with `.0`. A larger integer is refused in a
-condition, and read as a double in a record. Fractions are compared as doubles.
+Numbers are compared by their decimal digits, so none is rounded: `19.90` equals `19.9`, and an ID can have more than 64 bits. A regular
+expression sees a number as it is written in the record.
 
-Write large integers without an exponent. For example, `id=9.007199254740993e15` is refused: as a double, this number would be rounded, and
-would match another ID.
+A value may start with a byte order mark, and may contain `NaN`, `Infinity` and `-Infinity`. `weight=NaN` finds `NaN`, which is neither less
+nor greater than any number. If an object has several fields with the same name, a comparison must hold for at least one of them.
 
 In the JSONPath functions `match()` and `search()`, the regular expression must be a constant. Conditions also have
 [limits](limits.md#text-from-users).

@@ -26,12 +26,6 @@ pub enum SyntaxError {
     /// The regular expressions would take too much memory or time.
     #[error("it is too large when compiled: use fewer Unicode classes, or fewer or lower repetition counts")]
     TooLarge,
-    /// An integer that could only be compared approximately.
-    #[error("integers beyond 64 bits cannot be compared exactly: use value~REGEX")]
-    HugeInteger,
-    /// A large number that would be compared as another one.
-    #[error("the number would be rounded: write large integers without a point or exponent")]
-    Rounded,
 }
 
 /// A JSONPath or a regular expression has exceeded its limit of work on a record.

@@ -4,26 +4,31 @@
 //! The `serde_json_path` crate has no such limit, and compares integers as doubles.
 
 mod compare;
+mod constant;
+mod document;
 mod error;
+mod escapes;
+mod index;
+mod number;
 mod pattern;
+mod run;
 mod syntax;
 
-pub use compare::{Operator, constant};
+pub use compare::Operator;
+pub use constant::Constant;
+pub use document::{Document, JsonValue, Node, NodeSet};
 pub use error::{SyntaxError, TooExpensive};
+pub use escapes::unescape;
+pub use number::Number;
 pub use pattern::{Pattern, WEIGHT_MAX};
 pub use syntax::DEPTH_MAX;
 
 use pattern::MATCH_STEPS_MAX;
-use serde_json::Value;
-use std::borrow::Cow;
-use syntax::{Operand, Parser, Query, Segment, Selector, Test};
+use run::Run;
+use syntax::{Parser, Query};
 
 /// The length of a path or a condition.
 pub const TEXT_BYTES_MAX: usize = 4096;
-/// Apart from its objects and arrays, a parsed document takes up to 32 times the memory of its text.
-const DOCUMENT_BYTES_MAX: usize = 16 << 20;
-/// Even the smallest object with a field takes about 650 bytes.
-const CONTAINERS_MAX: usize = 1_000_000;
 const STEPS_MIN: usize = 10_000;
 const STEPS_PER_BYTE: usize = 32;
 const STEPS_MAX: usize = 20_000_000;
@@ -45,13 +50,6 @@ impl PartialEq for JsonPath {
 
 impl Eq for JsonPath {}
 
-/// A value of a record, parsed as JSON.
-#[derive(Debug)]
-pub struct Document {
-    pub root: Value,
-    steps_max: usize,
-}
-
 /// The work that a condition may still do on one record.
 pub struct Budget {
     steps_used: usize,
@@ -61,25 +59,6 @@ pub struct Budget {
 impl Default for Budget {
     fn default() -> Budget {
         Budget { steps_used: 0, match_steps_left: MATCH_STEPS_MAX }
-    }
-}
-
-impl Document {
-    /// `None` if the bytes are not JSON, or are nested deeper than 127 levels.
-    ///
-    /// # Errors
-    /// The value is JSON, but too large.
-    pub fn parse(bytes: &[u8]) -> Result<Option<Document>, TooExpensive> {
-        if bytes.len() > DOCUMENT_BYTES_MAX || Document::has_too_many_containers(bytes) {
-            return serde_json::from_slice::<serde::de::IgnoredAny>(bytes).map_or(Ok(None), |_| Err(TooExpensive));
-        }
-        let steps_max = (STEPS_MIN + STEPS_PER_BYTE * bytes.len()).min(STEPS_MAX);
-        Ok(serde_json::from_slice(bytes).ok().map(|root| Document { root, steps_max }))
-    }
-
-    /// Whether JSON may have so many objects and arrays that its tree would not fit into memory. Brackets in strings count too.
-    pub fn has_too_many_containers(bytes: &[u8]) -> bool {
-        bytes.len() > CONTAINERS_MAX && memchr::memchr2_iter(b'{', b'[', bytes).count() > CONTAINERS_MAX
     }
 }
 
@@ -110,159 +89,23 @@ impl JsonPath {
     ///
     /// # Errors
     /// The path takes too many steps.
-    pub fn select<'a>(&self, document: &'a Document) -> Result<Vec<&'a Value>, TooExpensive> {
+    pub fn select<'a>(&self, document: &'a Document<'_>) -> Result<Vec<Node<'a>>, TooExpensive> {
         self.select_within(document, &mut Budget::default())
     }
 
     /// Like [`select`](JsonPath::select), for paths that share their limits.
     pub fn select_within<'a>(
         &self,
-        document: &'a Document,
+        document: &'a Document<'_>,
         budget: &mut Budget,
-    ) -> Result<Vec<&'a Value>, TooExpensive> {
-        let steps_left = document.steps_max - budget.steps_used;
-        let mut run = Run { root: &document.root, steps_left, match_steps_left: budget.match_steps_left };
-        let nodes = run.query(&self.query, &document.root)?;
-        nodes.iter().try_for_each(|node| run.charge_for(node))?;
-        *budget = Budget { steps_used: document.steps_max - run.steps_left, match_steps_left: run.match_steps_left };
+    ) -> Result<Vec<Node<'a>>, TooExpensive> {
+        let steps_max = (STEPS_MIN + STEPS_PER_BYTE * document.size_bytes()).min(STEPS_MAX);
+        let root = document.root();
+        let mut run =
+            Run { root, steps_left: steps_max - budget.steps_used, match_steps_left: budget.match_steps_left };
+        let nodes = run.query(&self.query, root)?;
+        nodes.iter().try_for_each(|node| run.charge_for(node.value()))?;
+        *budget = Budget { steps_used: steps_max - run.steps_left, match_steps_left: run.match_steps_left };
         Ok(nodes)
     }
-}
-
-struct Run<'a> {
-    root: &'a Value,
-    steps_left: usize,
-    match_steps_left: usize,
-}
-
-impl<'a> Run<'a> {
-    fn query(&mut self, query: &Query, current: &'a Value) -> Result<Vec<&'a Value>, TooExpensive> {
-        let mut nodes = vec![if query.is_absolute { self.root } else { current }];
-        for segment in &query.segments {
-            self.charge(1)?;
-            for node in std::mem::take(&mut nodes) {
-                self.segment(segment, node, &mut nodes)?;
-            }
-        }
-        Ok(nodes)
-    }
-
-    fn segment(&mut self, segment: &Segment, node: &'a Value, found: &mut Vec<&'a Value>) -> Result<(), TooExpensive> {
-        for selector in &segment.selectors {
-            let before = found.len();
-            self.selector(selector, node, found)?;
-            self.charge(1 + found.len() - before)?;
-        }
-        if segment.descends {
-            children(node).try_for_each(|child| self.segment(segment, child, found))?;
-        }
-        Ok(())
-    }
-
-    fn selector(
-        &mut self,
-        selector: &Selector,
-        node: &'a Value,
-        found: &mut Vec<&'a Value>,
-    ) -> Result<(), TooExpensive> {
-        let items = node.as_array().map_or(&[][..], Vec::as_slice);
-        match selector {
-            Selector::Name(name) => found.extend(node.get(name)),
-            Selector::Wildcard => found.extend(children(node)),
-            Selector::Index(index) => {
-                found.extend(usize::try_from(from_start(*index, items)).ok().and_then(|index| items.get(index)));
-            }
-            Selector::Slice { step: 0, .. } => {}
-            Selector::Slice { start, end, step } => {
-                let stride = usize::try_from(step.unsigned_abs()).unwrap_or(usize::MAX);
-                // Backwards, the start is the upper bound and is included.
-                let (lower, upper) = if *step > 0 { (start, end) } else { (end, start) };
-                let bound = |index: i64| {
-                    from_start(index, items).saturating_add(i64::from(*step < 0)).clamp(0, items.len() as i64) as usize
-                };
-                let range = lower.map_or(0, bound)..upper.map_or(items.len(), bound);
-                let part = items.get(range).unwrap_or_default().iter();
-                if *step > 0 { found.extend(part.step_by(stride)) } else { found.extend(part.rev().step_by(stride)) }
-            }
-            Selector::Filter(test) => {
-                for child in children(node) {
-                    if self.test(test, child)? {
-                        found.push(child);
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn test(&mut self, test: &Test, node: &'a Value) -> Result<bool, TooExpensive> {
-        self.charge(1)?;
-        Ok(match test {
-            Test::Any(tests) => {
-                tests.iter().try_fold(false, |holds, test| if holds { Ok(true) } else { self.test(test, node) })?
-            }
-            Test::All(tests) => {
-                tests.iter().try_fold(true, |holds, test| if holds { self.test(test, node) } else { Ok(false) })?
-            }
-            Test::Not(test) => !self.test(test, node)?,
-            Test::Exists(query) => !self.query(query, node)?.is_empty(),
-            Test::Compare(left, operator, right) => {
-                let left = self.operand(left, node)?;
-                let right = self.operand(right, node)?;
-                left.iter().try_for_each(|left| self.charge_for(left))?;
-                operator.holds(left.as_deref(), right.as_deref())
-            }
-            Test::Matches(operand, pattern) => {
-                let value = self.operand(operand, node)?;
-                let text = value.as_deref().and_then(Value::as_str);
-                self.charge(text.map_or(0, str::len))?;
-                text.map_or(Ok(false), |text| pattern.is_match(text.as_bytes(), &mut self.match_steps_left))?
-            }
-        })
-    }
-
-    fn operand<'b>(&mut self, operand: &'b Operand, node: &'a Value) -> Result<Option<Cow<'b, Value>>, TooExpensive>
-    where
-        'a: 'b,
-    {
-        Ok(match operand {
-            Operand::Constant(value) => Some(Cow::Borrowed(value)),
-            Operand::Node(query) => match self.query(query, node)?[..] {
-                [only] => Some(Cow::Borrowed(only)),
-                _ => None,
-            },
-            Operand::Count(query) => Some(Cow::Owned(Value::from(self.query(query, node)?.len()))),
-            Operand::Length(operand) => {
-                let value = self.operand(operand, node)?;
-                let length = match value.as_deref() {
-                    Some(Value::String(text)) => self.charge(text.len()).map(|()| Some(text.chars().count()))?,
-                    Some(Value::Array(items)) => Some(items.len()),
-                    Some(Value::Object(fields)) => Some(fields.len()),
-                    _ => None,
-                };
-                length.map(|length| Cow::Owned(Value::from(length)))
-            }
-        })
-    }
-
-    /// Charges for reading all of a value.
-    fn charge_for(&mut self, value: &Value) -> Result<(), TooExpensive> {
-        let names: usize = value.as_object().map_or(0, |fields| fields.keys().map(String::len).sum());
-        self.charge(1 + (names + value.as_str().map_or(0, str::len)) / 8)?;
-        children(value).try_for_each(|child| self.charge_for(child))
-    }
-
-    fn charge(&mut self, steps: usize) -> Result<(), TooExpensive> {
-        self.steps_left = self.steps_left.checked_sub(steps).ok_or(TooExpensive)?;
-        Ok(())
-    }
-}
-
-fn children(node: &Value) -> impl Iterator<Item = &Value> {
-    node.as_array().into_iter().flatten().chain(node.as_object().into_iter().flat_map(|fields| fields.values()))
-}
-
-/// A negative index counts from the end.
-fn from_start(index: i64, items: &[Value]) -> i64 {
-    if index < 0 { index + items.len() as i64 } else { index }
 }

@@ -5,10 +5,10 @@
 //! * it recurses at most [`DEPTH_MAX`] levels, and so does everything that walks its result;
 //! * regular expressions are constants, and are compiled once.
 
-use super::compare::{Operator, constant};
+use super::compare::Operator;
+use super::constant::Constant;
 use super::error::SyntaxError;
 use super::pattern::{Pattern, WEIGHT_MAX};
-use serde_json::Value;
 
 /// Of filters, parentheses and functions.
 pub const DEPTH_MAX: usize = 16;
@@ -48,15 +48,15 @@ pub(super) enum Test {
 
 #[derive(Clone, Debug)]
 pub(super) enum Operand {
-    Constant(Value),
-    /// The node that the query selects, if it selects exactly one.
+    Constant(Constant),
+    /// The node that the query selects, if it selects exactly one. A singular query can also select fields with the same name.
     Node(Query),
     Length(Box<Operand>),
     Count(Query),
 }
 
 impl Query {
-    fn is_singular(&self) -> bool {
+    pub(super) fn is_singular(&self) -> bool {
         let selects_one = |segment: &Segment| matches!(segment.selectors[..], [Selector::Name(_) | Selector::Index(_)]);
         self.segments.iter().all(|segment| !segment.descends && selects_one(segment))
     }
@@ -194,11 +194,11 @@ impl<'a> Parser<'a> {
             return self.singular(query);
         }
         if self.rest.starts_with(['\'', '"']) {
-            return Ok(Operand::Constant(self.string()?.into()));
+            return Ok(Operand::Constant(self.string()?.as_str().into()));
         }
         let invalid = self.expected("a path, a function or a constant");
         let word = self.take_while(|letter| letter.is_ascii_alphanumeric() || "+-.".contains(letter));
-        constant(word)?.map(Operand::Constant).ok_or(invalid)
+        Constant::parse(word).map(Operand::Constant).ok_or(invalid)
     }
 
     fn singular(&self, query: Query) -> Result<Operand, SyntaxError> {

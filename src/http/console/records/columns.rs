@@ -1,7 +1,7 @@
 //! The fields of JSON values that get columns of their own, in the list of records and in CSV.
 
 use crate::error::HttpError;
-use crate::tools::filter::{Document, JsonPath, TooExpensive};
+use crate::tools::filter::{Document, JsonPath, JsonValue, Node, TooExpensive};
 use serde_json::Value;
 
 /// Columns of fields, at most.
@@ -40,17 +40,22 @@ pub(super) fn parse(list: &str) -> Result<Vec<JsonPath>, HttpError> {
     names.into_iter().map(parse).collect()
 }
 
-/// What a path selects, one node or a list of them, as JSON text. That takes far less memory than a tree.
+/// What a path selects, one node or a list of them, as it is written in the record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Cell(String);
 
 impl Cell {
     /// Beyond `bytes_max`, the cell is a string with the beginning of its text.
-    fn new(nodes: &[&Value], value_bytes: usize, bytes_max: usize) -> Result<Option<Cell>, TooExpensive> {
+    fn new(nodes: &[Node<'_>], value_bytes: usize, bytes_max: usize) -> Result<Option<Cell>, TooExpensive> {
         let mut json = String::new();
         for node in nodes {
             json += if json.is_empty() { "" } else { "," };
-            json += &node.to_string();
+            if node.value().as_str().is_some() {
+                // Without the escape sequences that JSON does not need.
+                json += &node.to_string();
+            } else {
+                json += node.text();
+            }
             if json.len() > bytes_max {
                 break;
             }
@@ -71,8 +76,10 @@ impl Cell {
         Ok(Some(Cell(Value::from(start + "…").to_string())))
     }
 
-    pub(super) fn to_json(&self) -> Value {
-        serde_json::from_str(&self.0).unwrap_or_default()
+    /// Valid JSON, in which numbers have their digits.
+    pub(super) fn to_json(&self) -> String {
+        let document = Document::parse(self.0.as_bytes()).ok().flatten();
+        document.map_or_else(|| "null".into(), |document| document.root().to_string())
     }
 
     /// Strings have no quotes.
@@ -90,23 +97,26 @@ pub(super) fn cells(paths: &[JsonPath], value: &[u8], bytes_max: usize) -> Resul
 
 /// The names of the fields in a JSON value that can be columns.
 pub(super) fn offered(value: &[u8]) -> Vec<String> {
-    fn add(names: &mut Vec<String>, path: &str, json: &Value) {
-        for (name, field) in json.as_object().into_iter().flatten() {
+    fn add(names: &mut Vec<String>, path: &str, json: Node<'_>) {
+        for field in json.fields() {
+            let name = field.name();
             if names.len() < OFFERED_MAX
                 && !name.is_empty()
                 && name.len() < 60
                 && name.chars().all(|c| c.is_alphanumeric() || "_-@".contains(c))
             {
-                match field {
-                    Value::Object(_) => add(names, &format!("{path}{name}."), field),
-                    _ => names.push(format!("{path}{name}")),
+                let column = format!("{path}{name}");
+                if matches!(field.value(), JsonValue::Object(_)) {
+                    add(names, &format!("{column}."), field);
+                } else if !names.contains(&column) {
+                    names.push(column);
                 }
             }
         }
     }
     let mut names = Vec::new();
-    if !Document::has_too_many_containers(value) {
-        add(&mut names, "", &serde_json::from_slice(value).unwrap_or_default());
+    if let Ok(Some(document)) = Document::parse(value) {
+        add(&mut names, "", document.root());
     }
     names
 }
@@ -136,10 +146,21 @@ mod tests {
     }
 
     #[test]
+    fn a_cell_is_a_part_of_the_record() {
+        let value = br#"{"a": 19.90, "b": {"z": 1e2, "y": NaN}, "c": "\u00e9\ud83d", "d": 1, "d": 2}"#;
+        let cells: Vec<Cell> =
+            cells(&parse("a,b,c,d").unwrap(), value, usize::MAX).unwrap().into_iter().flatten().collect();
+        let all = |form: fn(&Cell) -> String| cells.iter().map(form).collect::<Vec<_>>();
+        assert_eq!(all(Cell::text), ["19.90", r#"{"z": 1e2, "y": NaN}"#, "é\u{fffd}", "[1,2]"]);
+        assert_eq!(all(Cell::to_json), ["19.90", r#"{"y":"NaN","z":1e2}"#, "\"é\u{fffd}\"", "[1,2]"]);
+        assert_eq!(offered(value), ["a", "b.y", "b.z", "c", "d"]);
+    }
+
+    #[test]
     fn a_cell_has_a_limit() {
         let value = json!([["x".repeat(20_000)]]).to_string();
         let first = |path: &str, bytes_max| cells(&parse(path).unwrap(), value.as_bytes(), bytes_max);
-        assert_eq!(first("$[0][0]", 3).unwrap()[0].as_ref().unwrap().to_json(), "xxx…");
+        assert_eq!(first("$[0][0]", 3).unwrap()[0].as_ref().unwrap().to_json(), r#""xxx…""#);
         assert_eq!(first("$[*,*,*,*][*,*,*,*]", usize::MAX), Err(TooExpensive));
     }
 }

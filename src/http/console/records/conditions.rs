@@ -3,36 +3,28 @@
 use crate::console::address::Fields;
 use crate::error::HttpError;
 use crate::record::RecordView;
-use crate::tools::filter::{Document, Filter, JsonPath, TooExpensive};
+use crate::tools::filter::{Document, Filter, JsonPath, TooExpensive, unescape};
 use memchr::memmem::Finder;
 
 /// Conditions in the field `where`, at most.
 pub(super) const FILTERS_MAX: usize = 10;
 
-/// A text to search for, as it is and in the ways in which JSON libraries escape it.
+/// A text to search for. It is found however JSON escapes it.
 #[derive(Debug)]
-struct Spellings(Vec<Finder<'static>>);
+struct SearchText(Finder<'static>);
 
-impl Spellings {
-    fn new(text: &str) -> Spellings {
-        let escaped = |escape: fn(u16) -> String| {
-            let unit = |unit| {
-                char::from_u32(u32::from(unit)).filter(char::is_ascii).map_or_else(|| escape(unit), String::from)
-            };
-            text.encode_utf16().map(unit).collect::<String>()
-        };
-        let mut all =
-            vec![text.to_owned(), escaped(|unit| format!("\\u{unit:04x}")), escaped(|unit| format!("\\u{unit:04X}"))];
-        all.dedup();
-        Spellings(all.iter().map(|text| Finder::new(text).into_owned()).collect())
+impl SearchText {
+    fn new(text: &str) -> SearchText {
+        SearchText(Finder::new(text).into_owned())
     }
 
+    /// The bytes need not be valid JSON: they can be cut off, or have JSON inside a line of a log.
     fn is_in(&self, bytes: &[u8]) -> bool {
-        self.0.iter().any(|spelling| spelling.find(bytes).is_some())
+        self.0.find(bytes).is_some() || unescape(bytes).is_some_and(|bytes| self.0.find(&bytes).is_some())
     }
 }
 
-type Text = Option<Spellings>;
+type Text = Option<SearchText>;
 
 /// The conditions that a record must meet. Those that are `None` match all records.
 #[derive(Debug)]
@@ -62,7 +54,7 @@ impl Conditions {
         }
         let filters = filters.into_iter().map(Filter::parse).collect::<Result<_, _>>();
         let path = Some(query.get("path").trim()).filter(|path| !path.is_empty()).map(JsonPath::parse).transpose();
-        let text = |name| Some(query.get(name)).filter(|text| !text.is_empty()).map(Spellings::new);
+        let text = |name| Some(query.get(name)).filter(|text| !text.is_empty()).map(SearchText::new);
         Ok(Conditions {
             filters: filters.map_err(|error| HttpError::invalid("where", error))?,
             text: text("text"),
@@ -81,9 +73,9 @@ impl Conditions {
     }
 
     pub(super) fn matches(&self, record: &RecordView<'_>) -> Result<bool, TooExpensive> {
-        let has = |bytes: Option<&[u8]>, text: &Spellings| bytes.is_some_and(|bytes| text.is_in(bytes));
+        let has = |bytes: Option<&[u8]>, text: &SearchText| bytes.is_some_and(|bytes| text.is_in(bytes));
         let in_headers =
-            |text: &Spellings| { record.headers }.any(|(name, value)| has(Some(name), text) || has(value, text));
+            |text: &SearchText| { record.headers }.any(|(name, value)| has(Some(name), text) || has(value, text));
         Ok(self.text.as_ref().is_none_or(|text| has(record.value, text) || has(record.key, text) || in_headers(text))
             && self.key.as_ref().is_none_or(|text| has(record.key, text))
             && self.header.as_ref().is_none_or(in_headers)
@@ -98,10 +90,10 @@ impl Conditions {
     fn matches_at(&self, value: &[u8], path: &JsonPath) -> Result<bool, TooExpensive> {
         let Some(document) = Document::parse(value)? else { return Ok(false) };
         let nodes = path.select(&document)?;
-        Ok(nodes.into_iter().any(|found| match (found, &self.value) {
+        Ok(nodes.into_iter().any(|found| match (found.value().as_str(), &self.value) {
             (_, None) => true,
-            (serde_json::Value::String(found), Some(text)) => text.is_in(found.as_bytes()),
-            (other, Some(text)) => text.is_in(other.to_string().as_bytes()),
+            (Some(found), Some(text)) => text.is_in(found.as_bytes()),
+            (None, Some(text)) => text.is_in(found.to_string().as_bytes()),
         }))
     }
 }

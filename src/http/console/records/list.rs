@@ -256,7 +256,7 @@ fn json_events(topic: String, address: Address) -> impl FnMut(&SearchEvent) -> s
     move |event| {
         Ok(match event {
             SearchEvent::Found(record) => {
-                format!("{}{}", std::mem::replace(&mut separator, ","), record.to_page_json(&topic))
+                format!("{}{}", std::mem::replace(&mut separator, ","), record.to_list_json(&topic))
             }
             SearchEvent::Unreadable(what) => {
                 unreadable.push(what.to_string());

@@ -7,12 +7,10 @@ use crate::config::MaskedField;
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
-use crate::tools::filter::{Document, JsonPath};
+use crate::tools::filter::{Document, JsonPath, NodeSet};
 use crate::tools::schema::{self, Part, Registry, Supplement, Tag, Tagged};
 use crate::types::{Offset, TimestampMs, is_internal};
-use serde_json::Value;
 use std::borrow::Cow;
-use std::collections::HashSet;
 use std::sync::Arc;
 
 /// Replaces what is masked.
@@ -222,20 +220,18 @@ impl Presenter {
             return None;
         }
         let Ok(parsed) = Document::parse(value) else { return Some(MASK.into()) };
-        let Some(mut json) = parsed else {
+        let Some(json) = parsed else {
             let is_plain =
                 |letter: char| !matches!(letter, '{' | '[' | '<') && (letter.is_whitespace() || !letter.is_control());
             return (!std::str::from_utf8(value).is_ok_and(|text| text.chars().all(is_plain))).then(|| MASK.into());
         };
         // All paths select before any replaces, because one may depend on a field that another masks.
-        // Nodes are identified by address: their locations would each repeat all names above them.
-        let mut selected = HashSet::new();
+        let mut selected = NodeSet::default();
         for path in paths {
             let Ok(nodes) = path.select(&json) else { return Some(MASK.into()) };
-            selected.extend(nodes.into_iter().map(std::ptr::from_ref));
+            selected.add(&nodes);
         }
-        mask_nodes(&mut json.root, &selected);
-        (!selected.is_empty()).then(|| json.root.to_string().into_bytes())
+        (!selected.is_empty()).then(|| json.replace(&selected, &format!("\"{MASK}\"")).into_bytes())
     }
 
     /// A batch with one record that has the masked headers; `None` if no rule changes them.
@@ -257,19 +253,9 @@ impl Presenter {
     }
 }
 
-/// `None` if the bytes are not JSON, or if their tree would take too much memory.
-fn parse(json: &[u8]) -> Option<Document> {
+/// `None` if the bytes are not JSON, or are too large.
+fn parse(json: &[u8]) -> Option<Document<'_>> {
     Document::parse(json).ok().flatten()
-}
-
-fn mask_nodes(node: &mut Value, selected: &HashSet<*const Value>) {
-    if selected.contains(&std::ptr::from_ref(&*node)) {
-        *node = MASK.into();
-    } else if let Value::Array(items) = node {
-        items.iter_mut().for_each(|item| mask_nodes(item, selected));
-    } else if let Value::Object(fields) = node {
-        fields.values_mut().for_each(|field| mask_nodes(field, selected));
-    }
 }
 
 #[cfg(test)]
@@ -298,11 +284,31 @@ mod tests {
     }
 
     #[test]
+    fn a_mask_leaves_all_other_bytes_alone() {
+        let value = |pin| {
+            format!("\u{feff}{{\"z\": 19.90, \"pin\" : {pin},\n\"a\": [12345678901234567890123, NaN, \"\\ud83d\"]}} ")
+        };
+        assert_eq!(masked(&["$.pin"], value("1234").as_bytes()), value("\"***\""));
+    }
+
+    #[test]
+    fn a_mask_covers_all_fields_with_its_name() {
+        for path in ["$..card", "$.pay.card"] {
+            assert_eq!(
+                masked(&[path], br#"{"pay":{"card":"X"},"pay":{"n":1}}"#),
+                r#"{"pay":{"card":"***"},"pay":{"n":1}}"#
+            );
+        }
+        assert_eq!(masked(&["$.pin"], br#"{"pin":1,"p\u0069n":2}"#), r#"{"pin":"***","p\u0069n":"***"}"#);
+        assert_eq!(masked(&["$[?@.k=='pin'].v"], br#"[{"k":"pin","v":1,"k":0}]"#), r#"[{"k":"pin","v":"***","k":0}]"#);
+    }
+
+    #[test]
     fn a_value_that_could_have_fields_but_cannot_be_parsed_is_masked_as_a_whole() {
         for value in [
             &br#"{"pin": 1234"#[..],
             b"\0\0\0\0\x071234",
-            b"\xef\xbb\xbf{\"pin\":1234}",
+            b"\xef\xbb\xbf{\"pin\":1234",
             b"<pin>1234</pin>",
             b"\xff1234",
         ] {

@@ -198,8 +198,23 @@ impl Record {
         object
     }
 
-    /// The record in the JSON of a page.
+    /// The record in the JSON of its own page, which has no columns.
     pub(super) fn to_page_json(&self, topic: &str) -> Value {
+        let mut object = self.page_fields(topic);
+        object.insert("columns".into(), Value::Array(Vec::new()));
+        object.into()
+    }
+
+    /// The record in the JSON of a list. It is a text, because a `Value` would round the numbers in its columns.
+    pub(super) fn to_list_json(&self, topic: &str) -> String {
+        let cells: Vec<String> =
+            self.cells.iter().map(|cell| cell.as_ref().map_or_else(|| "null".into(), Cell::to_json)).collect();
+        let object = Value::from(self.page_fields(topic)).to_string();
+        let fields = object.strip_prefix('{').expect("an object starts with a brace");
+        format!("{{\"columns\":[{}],{fields}", cells.join(","))
+    }
+
+    fn page_fields(&self, topic: &str) -> Map<String, Value> {
         let mut object = self.to_json(topic);
         let encoding = self.value_encoding.as_ref().filter(|_| self.content.is_some());
         let error = encoding.and_then(|encoding| encoding.decoded.as_ref()?.as_ref().err());
@@ -212,10 +227,9 @@ impl Record {
             ("subject_version".into(), version.map(|found| found.version).into()),
             ("lacks_schema".into(), self.lacks_schema.contains(&true).into()),
             ("decoding_error".into(), error.map(ToString::to_string).into()),
-            ("columns".into(), self.cells.iter().map(|cell| cell.as_ref().map(Cell::to_json)).collect()),
             ("transaction".into(), self.outcome.map(Outcome::name).into()),
         ]);
-        object.into()
+        object
     }
 
     /// A label for a record that `read_committed` consumers do not get.
