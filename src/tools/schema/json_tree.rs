@@ -1,9 +1,12 @@
 //! JSON input, parsed without a loss: numbers keep their digits, and fields their order. `serde_json::Value` keeps neither.
 //!
+//! This is data to be written, so unlike a `Document`, it must be strict JSON.
+//!
 //! Invariant: serde_json checks the syntax first, without recursion. The tree then has at most [`DEPTH_MAX`] levels.
 
-use serde::de::IgnoredAny;
-use serde_json::{Deserializer, Value};
+use jiter::{Jiter, JiterError, Peek};
+use serde::de::{Error as _, IgnoredAny};
+use serde_json::Value;
 use std::fmt;
 
 /// Enough for a record of the greatest depth in which every level names the branch of a union.
@@ -32,17 +35,25 @@ impl Json {
     /// # Errors
     /// It is not JSON, or is nested too deeply.
     pub fn parse(text: &[u8]) -> serde_json::Result<Json> {
-        Reader::new(text)?.value(0)
+        serde_json::from_slice::<IgnoredAny>(text)?;
+        read(&mut Jiter::new(text), 0).map_err(serde_json::Error::custom)
     }
 
     /// The text of a field in a document that is an object. Of several with this name, the last counts.
     pub fn field_text<'a>(document: &'a [u8], name: &str) -> Option<&'a [u8]> {
-        let mut reader = Reader::new(document).ok()?;
-        if !reader.take(b'{') {
-            return None;
+        let mut parser = Jiter::new(document);
+        let mut text = None;
+        let mut next = parser.next_object().ok()?;
+        while let Some(is_wanted) = next.map(|found| found == name) {
+            parser.peek().ok()?;
+            let start = parser.current_index();
+            parser.next_skip().ok()?;
+            if is_wanted {
+                text = Some(parser.slice_to_current(start));
+            }
+            next = parser.next_key().ok()?;
         }
-        let fields = reader.items(b'}', |reader| Ok((reader.name()?, reader.text()?))).ok()?;
-        fields.into_iter().rfind(|(found, _)| found == name).map(|(_, text)| text)
+        parser.finish().ok().and(text)
     }
 
     /// The same value with the fields of all objects in the order of their names.
@@ -91,62 +102,40 @@ impl fmt::Display for Json {
     }
 }
 
-/// The rest of a valid document.
-struct Reader<'a>(&'a [u8]);
+#[derive(Debug, thiserror::Error)]
+enum ReadError {
+    #[error("it is nested deeper than {DEPTH_MAX} levels")]
+    TooDeep,
+    #[error(transparent)]
+    Invalid(#[from] JiterError),
+}
 
-impl<'a> Reader<'a> {
-    fn new(text: &'a [u8]) -> serde_json::Result<Reader<'a>> {
-        serde_json::from_slice::<IgnoredAny>(text).map(|_| Reader(text))
+fn read(parser: &mut Jiter<'_>, depth: usize) -> Result<Json, ReadError> {
+    if depth > DEPTH_MAX {
+        return Err(ReadError::TooDeep);
     }
-
-    fn value(&mut self, depth: usize) -> serde_json::Result<Json> {
-        if depth > DEPTH_MAX {
-            return Err(serde::de::Error::custom(format_args!("it is nested deeper than {DEPTH_MAX} levels")));
+    Ok(match parser.peek()? {
+        Peek::Null => parser.known_null().map(|()| Json::Null)?,
+        peek @ (Peek::True | Peek::False) => Json::Bool(parser.known_bool(peek)?),
+        Peek::String => Json::String(parser.known_str()?.to_owned()),
+        Peek::Array => {
+            let mut items = Vec::new();
+            let mut next = parser.known_array()?;
+            while next.is_some() {
+                items.push(read(parser, depth + 1)?);
+                next = parser.array_step()?;
+            }
+            Json::Array(items)
         }
-        if self.take(b'[') {
-            return self.items(b']', |reader| reader.value(depth + 1)).map(Json::Array);
+        Peek::Object => {
+            let mut fields = Vec::new();
+            let mut next = parser.known_object()?.map(str::to_owned);
+            while let Some(name) = next {
+                fields.push((name, read(parser, depth + 1)?));
+                next = parser.next_key()?.map(str::to_owned);
+            }
+            Json::Object(fields)
         }
-        if self.take(b'{') {
-            return self.items(b'}', |reader| Ok((reader.name()?, reader.value(depth + 1)?))).map(Json::Object);
-        }
-        let text = self.text()?;
-        Ok(match text.first() {
-            Some(b'"') => Json::String(serde_json::from_slice(text)?),
-            Some(b'n') => Json::Null,
-            Some(b't') => Json::Bool(true),
-            Some(b'f') => Json::Bool(false),
-            _ => Json::Number(String::from_utf8_lossy(text).into_owned()),
-        })
-    }
-
-    fn items<T>(&mut self, end: u8, item: impl Fn(&mut Self) -> serde_json::Result<T>) -> serde_json::Result<Vec<T>> {
-        let mut items = Vec::new();
-        while !self.take(end) {
-            items.push(item(self)?);
-            self.take(b',');
-        }
-        Ok(items)
-    }
-
-    fn name(&mut self) -> serde_json::Result<String> {
-        let name = serde_json::from_slice(self.text()?)?;
-        self.take(b':');
-        Ok(name)
-    }
-
-    /// The text of the next value.
-    fn text(&mut self) -> serde_json::Result<&'a [u8]> {
-        let rest = self.0.trim_ascii_start();
-        let mut values = Deserializer::from_slice(rest).into_iter::<IgnoredAny>();
-        values.next().unwrap_or_else(|| Err(serde::de::Error::custom("it ends too early")))?;
-        let (text, rest) = rest.split_at(values.byte_offset());
-        self.0 = rest;
-        Ok(text)
-    }
-
-    fn take(&mut self, token: u8) -> bool {
-        let Some(rest) = self.0.trim_ascii_start().strip_prefix(&[token]) else { return false };
-        self.0 = rest;
-        true
-    }
+        peek => Json::Number(String::from_utf8_lossy(parser.known_number_bytes(peek)?).into_owned()),
+    })
 }
