@@ -122,6 +122,9 @@ impl CopyProgress {
 /// As HTML, the response continues until the copy ends. JSON has the current progress.
 pub(super) async fn show(request: PageRequest, Path(topic): Path<String>) -> Result<Response, HttpError> {
     request.authorize(Operation::Read, Resource::Topic(&topic))?;
+    if request.param("id").is_empty() {
+        return Err(HttpError::new(StatusCode::BAD_REQUEST, "The address lacks the ID of a copy."));
+    }
     let job = request.running.searches.copies.find(&request, &topic).ok_or_else(|| {
         let sentence = format!(
             "You have no copy with this ID. A broker keeps the results of its last {COPIES_MAX} copies until it restarts."
