@@ -88,13 +88,16 @@ fn csv_record(record: &Record) -> String {
 ///
 /// So does every part after a semicolon, tab or line break: a spreadsheet that splits there ignores quotes in the middle of its cells.
 fn csv_line<'a>(cells: impl Iterator<Item = &'a str>) -> String {
+    let is_number = |text: &str| text.parse::<f64>().is_ok_and(f64::is_finite);
     let cell = |text: &str| {
-        if text.parse::<f64>().is_ok_and(f64::is_finite) {
+        if is_number(text) {
             return text.to_owned();
         }
         let mut guarded = String::from(if text.starts_with(['\t', '\r']) { "'" } else { "" });
         for part in text.split_inclusive([';', '\t', '\r', '\n']) {
-            if part.trim_start_matches(|c: char| c.is_whitespace() || c == '"').starts_with(['=', '+', '-', '@']) {
+            let start = part.trim_start_matches(|c: char| c.is_whitespace() || c == '"');
+            // An indented array has a number in each line.
+            if start.starts_with(['=', '+', '-', '@']) && !is_number(part.trim().trim_end_matches(',')) {
                 guarded.push('\'');
             }
             guarded += part;
@@ -116,6 +119,7 @@ mod tests {
     fn text_in_csv_stays_text() {
         let line = csv_line(["a", "b,\"c\"\n", "=1+1", " @x", "-1.5", "-1+cmd", "x;=1", ""].into_iter());
         assert_eq!(line, "a,\"b,\"\"c\"\"\n\",'=1+1,' @x,-1.5,'-1+cmd,\"x;'=1\",\r\n");
+        assert_eq!(csv_line(["[\n -1,\n -2.5\n]"].into_iter()), "\"[\n -1,\n -2.5\n]\"\r\n");
         assert_eq!(csv_line(["a\n=1\t\"@b"].into_iter()), "\"a\n'=1\t'\"\"@b\"\r\n");
     }
 }
