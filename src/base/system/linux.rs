@@ -5,12 +5,13 @@
 #[cfg(feature = "cli")]
 use super::values::ServiceState;
 use super::values::Usage;
+use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Resource, getrlimit};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// A file system in memory.
 pub const MEMORY_DIRECTORY: Option<&str> = Some("/dev/shm");
@@ -32,28 +33,54 @@ pub fn boot_id() -> Option<String> {
     Some(id.trim().to_owned()).filter(|id| !id.is_empty())
 }
 
+/// When a file was created; `None` if its file system does not record that. With musl, `Metadata::created` always fails.
+pub fn created_at(path: &Path) -> Option<SystemTime> {
+    let found = statx(CWD, path, AtFlags::empty(), StatxFlags::BTIME).ok()?;
+    let since_epoch = Duration::new(found.stx_btime.tv_sec.try_into().ok()?, found.stx_btime.tv_nsec);
+    StatxFlags::from_bits_retain(found.stx_mask).contains(StatxFlags::BTIME).then(|| UNIX_EPOCH + since_epoch)
+}
+
 /// The lowest memory limit of this process's cgroup and its parents, when it was first asked.
 pub fn memory_limit() -> Option<u64> {
-    static LIMIT: LazyLock<Option<u64>> =
-        LazyLock::new(|| cgroup_limit(&fs::read_to_string("/proc/self/cgroup").ok()?, Path::new("/sys/fs/cgroup")));
+    static LIMIT: LazyLock<Option<u64>> = LazyLock::new(|| {
+        let [cgroups, mounts] = ["/proc/self/cgroup", "/proc/self/mountinfo"].map(fs::read);
+        cgroup_limit(&String::from_utf8_lossy(&cgroups.ok()?), &String::from_utf8_lossy(&mounts.ok()?))
+    });
     *LIMIT
 }
 
-/// A container may see only its own cgroup, at the root, although `cgroups` has the host's path.
-fn cgroup_limit(cgroups: &str, root: &Path) -> Option<u64> {
+/// Above `memory.high`, the kernel throttles the process. Version 1 also shows the limits of parents that a container cannot see.
+fn cgroup_limit(cgroups: &str, mounts: &str) -> Option<u64> {
     /// Version 1 shows no limit as a number near 2^63.
     const UNLIMITED_MIN: u64 = 1 << 60;
-    let mut files = Vec::new();
-    for (controllers, path) in cgroups.lines().filter_map(|line| line.split_once(':')?.1.split_once(":/")) {
-        let (root, name) = match controllers {
-            "" => (root.to_owned(), "memory.max"),
-            "memory" => (root.join("memory"), "memory.limit_in_bytes"),
-            _ => continue,
-        };
-        files.extend(Path::new(path).ancestors().map(|cgroup| root.join(cgroup).join(name)));
-    }
-    let limits = files.iter().filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok());
-    limits.filter(|bytes| *bytes < UNLIMITED_MIN).min()
+    const FILES: [(&str, &str); 4] = [
+        ("memory.max", ""),
+        ("memory.high", ""),
+        ("memory.limit_in_bytes", ""),
+        ("memory.stat", "hierarchical_memory_limit "),
+    ];
+    let directories = mounts.lines().filter_map(|mount| cgroup_directories(cgroups, mount)).flatten();
+    let limits = directories
+        .flat_map(|directory| FILES.map(|(name, label)| line_value(&fs::read(directory.join(name)).ok()?, label)));
+    limits.flatten().filter(|bytes| *bytes < UNLIMITED_MIN).min()
+}
+
+/// The directories of this process's cgroup and its parents, if a line of `mountinfo` has the memory controller.
+fn cgroup_directories(cgroups: &str, mount: &str) -> Option<Vec<PathBuf>> {
+    let has_memory = |names: &str| names.split(',').any(|name| name == "memory");
+    let (place, source) = mount.split_once(" - ")?;
+    let is_unified = match source.split(' ').collect::<Vec<_>>()[..] {
+        ["cgroup2", ..] => true,
+        ["cgroup", _, options] if has_memory(options) => false,
+        _ => return None,
+    };
+    let mut paths = place.split(' ').skip(3).map(|path| path.replace("\\040", " ").replace("\\134", "\\"));
+    let (root, mount_point) = (paths.next()?, PathBuf::from(paths.next()?));
+    let mut own = cgroups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
+    let (_, path) = own.find(|(names, _)| if is_unified { names.is_empty() } else { has_memory(names) })?;
+    // A container may see only its own cgroup, although `cgroups` has the host's path.
+    let below = Path::new(path).strip_prefix(root).unwrap_or(Path::new(""));
+    Some(below.ancestors().map(|cgroup| mount_point.join(cgroup)).collect())
 }
 
 /// The resources that this process uses; `None` if the system does not report them.
@@ -112,7 +139,6 @@ pub fn watchdog_interval() -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::UNIX_EPOCH;
 
     #[test]
     fn the_usage_of_this_process_is_plausible() {
@@ -125,17 +151,34 @@ mod tests {
     #[test]
     fn the_memory_limit_is_the_lowest_of_a_cgroup_and_its_parents() {
         let root = tempfile::tempdir().unwrap();
-        let limit_with = |file: &str, limit: &str, cgroups: &str| {
+        let mount = |from: &str, at: &str, source: &str| {
+            format!("30 1 0:26 {from} {}/{at} rw shared:9 - {source}\n", root.path().display())
+        };
+        let limit_with = |file: &str, limit: &str, cgroups: &str, mounts: &str| {
             fs::create_dir_all(root.path().join(file).parent().unwrap()).unwrap();
             fs::write(root.path().join(file), limit).unwrap();
-            cgroup_limit(cgroups, root.path())
+            cgroup_limit(cgroups, mounts)
         };
-        assert_eq!(limit_with("pod/app/memory.max", "max\n", "0::/pod/app\n"), None);
-        assert_eq!(limit_with("pod/memory.max", "900\n", "0::/pod/app\n"), Some(900));
-        assert_eq!(limit_with("memory.max", "800\n", "0::/\n"), Some(800));
-        let old = "5:cpu,cpuacct:/docker/1\n4:memory:/docker/1\n";
-        assert_eq!(limit_with("memory/memory.limit_in_bytes", "9223372036854771712\n", old), None);
-        assert_eq!(limit_with("memory/memory.limit_in_bytes", "700\n", old), Some(700));
+        let new = &(mount("/", "etc", "ext4 /dev/sda rw") + &mount("/", "new\\040one", "cgroup2 none rw"));
+        assert_eq!(limit_with("new one/pod/app/memory.max", "max\n", "0::/pod/app\n", new), None);
+        assert_eq!(limit_with("new one/pod/memory.max", "900\n", "0::/pod/app\n", new), Some(900));
+        assert_eq!(limit_with("new one/pod/app/memory.high", "850\n", "0::/pod/app\n", new), Some(850));
+        assert_eq!(limit_with("new one/memory.max", "800\n", "0::/\n", new), Some(800));
+        let (cgroups, old) =
+            ("5:cpu:/\n4:blkio,memory:/docker/1/a\n", &mount("/docker/1", "old", "cgroup none rw,blkio,memory"));
+        assert_eq!(limit_with("old/memory.limit_in_bytes", "9223372036854771712\n", cgroups, old), None);
+        assert_eq!(limit_with("old/a/memory.limit_in_bytes", "700\n", cgroups, old), Some(700));
+        assert_eq!(limit_with("old/memory.stat", "rss 5\nhierarchical_memory_limit 600\n", cgroups, old), Some(600));
+        assert_eq!(cgroup_limit("4:memory:/elsewhere\n", old), Some(600));
+    }
+
+    #[test]
+    fn a_file_was_created_when_the_standard_library_says_so() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        if let Ok(expected) = file.path().metadata().unwrap().created() {
+            assert_eq!(created_at(file.path()), Some(expected));
+        }
+        assert_eq!(created_at(&file.path().join("none")), None);
     }
 
     #[test]

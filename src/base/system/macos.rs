@@ -26,6 +26,10 @@ pub fn boot_id() -> Option<String> {
     (result == 0 && !id.is_empty()).then(|| id.to_owned())
 }
 
+pub fn created_at(path: &std::path::Path) -> Option<std::time::SystemTime> {
+    path.metadata().ok()?.created().ok()
+}
+
 pub fn memory_limit() -> Option<u64> {
     None
 }

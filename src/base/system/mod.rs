@@ -39,7 +39,7 @@ pub use family::{
     make_private, no_descriptors, path_in_url, private_file, raise_descriptor_limit, remove_file, rename,
     restrict_like, settings_directory, shell, space, sync_data, sync_folder, thread_time,
 };
-pub use own::{MEMORY_DIRECTORY, boot_id, memory_limit, process_usage, time_since_boot};
+pub use own::{MEMORY_DIRECTORY, boot_id, created_at, memory_limit, process_usage, time_since_boot};
 #[cfg(feature = "cli")]
 pub use own::{notify_service_manager, watchdog_interval};
 pub use values::{FileLock, FileStatus, ServiceState, Space, Usage};

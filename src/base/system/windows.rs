@@ -260,6 +260,10 @@ pub fn boot_id() -> Option<String> {
     Some(ID.to_string())
 }
 
+pub fn created_at(path: &std::path::Path) -> Option<std::time::SystemTime> {
+    path.metadata().ok()?.created().ok()
+}
+
 pub fn memory_limit() -> Option<u64> {
     None
 }
