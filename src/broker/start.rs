@@ -210,10 +210,11 @@ fn log_memory_budget(config: &BrokerConfig) {
     let Some(limit_bytes) = memory.bytes() else { return };
     let cleaner = config.storage.cleaner.map_or(0, |one| one.limits.key_memory_bytes * u64::from(one.threads));
     let budget = format!(
-        "{} MiB for requests, {} for the cleaner, {} for uploads, {} for delayed records; recompressions: {}, searches: {}",
+        "{} MiB for requests, {} for the cleaner, {} for responses, {} for uploads, {} for delayed records; recompressions: {}, searches: {}",
         config.network.request_memory_bytes >> 20,
         cleaner >> 20,
         memory.transfer_bytes() >> 20,
+        memory.response_bytes() >> 20,
         memory.delayed_bytes() >> 20,
         memory.recompressions(),
         memory.searches(),

@@ -381,7 +381,8 @@ async fn a_stalled_request_does_not_keep_memory_from_others() {
     (config.network.request_bytes_max, config.network.request_memory_bytes) = (1 << 20, 1 << 20);
     let broker = Broker::start(config).await.unwrap();
     let mut silent = connect(&broker).await;
-    silent.write_all(&(1u32 << 20).to_be_bytes()).await.unwrap();
+    // This is more than stalled requests may hold beside the budget.
+    silent.write_all(&[&(1u32 << 20).to_be_bytes()[..], &[0; 600 << 10]].concat()).await.unwrap();
     // Nobody else needs the memory, so the slow client may continue.
     let waited = tokio::time::timeout(Duration::from_secs(7), silent.read(&mut [0; 1])).await;
     assert!(waited.is_err(), "{waited:?}");
@@ -396,6 +397,30 @@ async fn a_stalled_request_does_not_keep_memory_from_others() {
     assert_eq!(ended.expect("the stalled connection was not closed").unwrap_or(0), 0);
     other.write_all(&request[5..]).await.unwrap();
     assert_eq!(answer(&mut other).await.0, 1);
+    broker.shutdown().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stalled_requests_hold_only_what_has_arrived_and_can_continue() {
+    let data = tempfile::tempdir().unwrap();
+    let mut config = config(&data);
+    (config.network.request_bytes_max, config.network.request_memory_bytes) = (1 << 20, 1 << 20);
+    let broker = Broker::start(config).await.unwrap();
+    create(&broker, "alone", &[]).await;
+    let request = produce(1, "alone", 1, 1000, &"x".repeat(900_000));
+    let mut stalled = Vec::new();
+    for _ in 0..4 {
+        let mut stream = connect(&broker).await;
+        stream.write_all(&request[..20_000]).await.unwrap();
+        stalled.push(stream);
+    }
+    let mut other = connect(&broker).await;
+    other.write_all(&request).await.unwrap();
+    assert_eq!(produced(answer(&mut other).await.1), (NONE, 0));
+    for (offset, stream) in (1..).zip(&mut stalled) {
+        stream.write_all(&request[20_000..]).await.unwrap();
+        assert_eq!(produced(answer(stream).await.1), (NONE, offset));
+    }
     broker.shutdown().await.unwrap();
 }
 

@@ -248,6 +248,7 @@ impl Admin {
         let history = Mutex::new(History::begin(&context));
         #[cfg(feature = "console")]
         let registry = context.services.config.admin.schema_registry.as_ref().map(|url| {
+            let registry = registry.map(|registry| registry.within(context.services.config.max_memory));
             let registry = Registry::new(&RegistryConfig { url: url.0.clone(), ..RegistryConfig::default() });
             Arc::new(registry.inspect_err(|error| warn!(%error, "cannot use [admin] schema_registry")))
         });

@@ -5,7 +5,8 @@
 //!   half-read requests never wait for each other;
 //! * a charge is returned when its request was handled or the connection closed;
 //! * while the budget is exhausted, connections without a charge read only a little;
-//! * a connection that holds a charge but stalls can check whether others wait for it ([`Budget::is_contended`]).
+//! * a connection that stalls exchanges its charge for one of a second, smaller budget, which covers only what has arrived. Nobody waits for
+//!   that budget. If it has no room, the connection keeps its charge, and checks whether others wait for it ([`Budget::is_contended`]).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,12 +16,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const UNIT_BYTES: usize = 1024;
 /// The budget for each pooled buffer. A new buffer has a quarter of this size, and grows for larger requests.
 const BYTES_PER_BUFFER: usize = 2 << 20;
+/// Stalled requests get this part of the budget in addition.
+const STALLED_PART: usize = 4;
 const BUFFERS_MIN: usize = 32;
 
 /// The shared memory budget. Clones refer to the same budget.
 #[derive(Clone, Debug)]
 pub struct Budget {
     units: Arc<Semaphore>,
+    stalled_units: Arc<Semaphore>,
     total: u32,
     waiting: Arc<AtomicUsize>,
 }
@@ -59,7 +63,8 @@ impl Budget {
     pub fn new(bytes: usize) -> Budget {
         let units = bytes.div_ceil(UNIT_BYTES);
         let total = u32::try_from(units.min(Semaphore::MAX_PERMITS)).unwrap_or(u32::MAX);
-        Budget { units: Arc::new(Semaphore::new(total as usize)), total, waiting: Arc::default() }
+        let [units, stalled_units] = [1, STALLED_PART].map(|part| Arc::new(Semaphore::new(total as usize / part)));
+        Budget { units, stalled_units, total, waiting: Arc::default() }
     }
 
     /// Whether the budget is used up. Memory that is returned goes to connections that wait.
@@ -83,6 +88,12 @@ impl Budget {
         let _waiter = Waiter::new(&self.waiting);
         let permit = self.units.clone().acquire_many_owned(units).await.expect("the semaphore is never closed");
         Charge { permit }
+    }
+
+    /// Charges the buffer of a stalled request, if there is room for it.
+    pub(super) fn try_charge_stalled(&self, bytes: usize) -> Option<Charge> {
+        let units = u32::try_from(bytes.div_ceil(UNIT_BYTES)).ok()?;
+        Some(Charge { permit: self.stalled_units.clone().try_acquire_many_owned(units).ok()? })
     }
 
     /// Whether any connection waits for memory.

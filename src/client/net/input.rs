@@ -70,6 +70,8 @@ pub struct Input {
     frame_bytes_max: usize,
     /// The memory charge of the incomplete frame, and its size in bytes.
     charge: Option<(Charge, usize)>,
+    /// Takes its place while the frame is stalled.
+    stalled: Option<Charge>,
     charged_at: Instant,
 }
 
@@ -83,6 +85,7 @@ impl Input {
             end: 0,
             frame_bytes_max,
             charge: None,
+            stalled: None,
             charged_at: Instant::now(),
         }
     }
@@ -130,7 +133,7 @@ impl Input {
     pub fn consume(&mut self, bytes: usize) {
         self.start += bytes;
         assert!(self.start <= self.end, "consumed more than was read");
-        self.charge = None;
+        (self.charge, self.stalled) = (None, None);
         if self.start == self.end {
             (self.start, self.end) = (0, 0);
         }
@@ -237,10 +240,19 @@ impl Input {
                 self.charge = None;
                 if wanted > 0 {
                     self.charge = Some((budget.charge(wanted).await, wanted));
+                    self.stalled = None;
                     self.begin_arrival();
                 }
             }
         }
+    }
+
+    /// Returns the charge for the part of a parked frame that has not arrived, and whether that was possible. The frame is charged again
+    /// before more of it is read.
+    pub fn hold_only_arrived(&mut self, budget: &Budget) -> bool {
+        self.stalled = budget.try_charge_stalled(self.buffer.len());
+        self.charge.take_if(|_| self.stalled.is_some());
+        self.stalled.is_some()
     }
 
     /// Returns an empty buffer to the pool, or moves a small rest to a buffer of its exact size.
@@ -260,12 +272,12 @@ impl Input {
     }
 
     /// The deadline for more bytes of the incomplete frame, which applies if other connections wait for the budget. `None` if no frame is
-    /// incomplete.
+    /// incomplete. A fast beginning earns no long pause.
     pub fn more_due_at(&self) -> Option<Instant> {
         let is_arriving = self.charge.is_some() && matches!(self.frame(0), Ok(None));
         let held = (self.end - self.start) as u64;
         let earned = Duration::from_millis(held * 1000 / ARRIVAL_BYTES_PER_SECOND);
-        is_arriving.then(|| self.charged_at + ARRIVAL_BEGINS_WITHIN + earned)
+        is_arriving.then(|| (self.charged_at + earned).min(Instant::now()) + ARRIVAL_BEGINS_WITHIN)
     }
 }
 

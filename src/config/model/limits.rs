@@ -81,6 +81,21 @@ impl MaxMemory {
         self.part(8).min(default)
     }
 
+    /// The memory for responses that their clients have not taken yet. Half of it is for consumers.
+    pub fn response_bytes(self) -> u64 {
+        self.part(4)
+    }
+
+    /// The requests for which the registry parses schemas at once, for reads and again for changes.
+    pub fn registry_requests(self) -> usize {
+        self.count(256 * MIB, 4)
+    }
+
+    /// The text of the schemas that one decoder keeps compiled. They take up to thirty times as much.
+    pub fn schema_text_bytes(self) -> usize {
+        (self.part(512) / self.searches() as u64).min(16 * MIB) as usize
+    }
+
     /// The batches that are recompressed at once. One record of 64 MiB is in memory three times.
     pub fn recompressions(self) -> usize {
         self.count(256 * MIB, std::thread::available_parallelism().map_or(1, usize::from))

@@ -41,8 +41,6 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(100);
-/// Limits the threads and the memory for parsing schemas.
-const DECISIONS_MAX: usize = 4;
 /// The reasons by which metrics count refusals. A subject or schema that does not exist is none.
 const REASONS: [&str; 6] = ["login", "permission", "incompatible", "invalid", "not_permitted", "unavailable"];
 
@@ -70,11 +68,12 @@ pub(crate) struct InProcess(pub(crate) Arc<Registry>, pub(crate) Viewer);
 
 impl Registry {
     fn new(services: Arc<Services>) -> Arc<Registry> {
+        let requests_max = services.config.max_memory.registry_requests();
         let registry = Arc::new(Registry {
             reader: Arc::new(Reader::new(services.clone())),
             services,
             writing: Mutex::default(),
-            decisions: [(); 2].map(|()| Arc::new(Semaphore::new(DECISIONS_MAX))),
+            decisions: [(); 2].map(|()| Arc::new(Semaphore::new(requests_max))),
             refusals: Default::default(),
             runtime: Handle::current(),
         });

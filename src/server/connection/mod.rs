@@ -30,6 +30,7 @@ use crate::api::{
     Call, Client, Handlers, RequestError, envelope, forward, is_forwarded, respond, respond_and_report_wait,
     waits_for_others,
 };
+use crate::context::response_memory::{FREE_BYTES, ResponseBudget, ResponseKind};
 use crate::net::{Budget, Expects, FrameError, Input, Sent, Stream, send, send_at_once};
 use crate::quota::QuotaKind;
 use crate::runtime::logging::{debug, info, warn};
@@ -59,6 +60,10 @@ const SHARE_BYTES: usize = 1 << 20;
 const REQUEST_COST_BYTES: usize = 4 << 10;
 /// The interval for checking whether other connections need the memory reserved for a stalled request.
 const CONTENTION_PAUSE: Duration = Duration::from_secs(1);
+/// After this time without a byte, an incomplete request holds only the memory for what has arrived.
+const STALL_PAUSE: Duration = Duration::from_millis(200);
+/// While other responses wait for memory, a client must take its own within this time, plus a second for each MiB.
+const TAKES_RESPONSE_WITHIN: Duration = Duration::from_secs(5);
 /// Stands for "no time limit".
 const FOREVER: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
@@ -77,6 +82,8 @@ pub(super) struct Connection {
     warnings: Arc<LoginWarnings>,
     input: Input,
     out: Outgoing,
+    /// The budget to which `out` is charged while the socket is full.
+    out_kind: ResponseKind,
     waiting: Waiting,
     requests: Arc<Requests>,
     /// Requests whose responses are in `out`.
@@ -111,6 +118,8 @@ enum CloseReason {
     Idle,
     #[error("request arrives too slowly while others wait for memory (queued.max.request.bytes)")]
     TooSlow,
+    #[error("client takes a large response too slowly while others wait for memory (max_memory)")]
+    ReadsTooSlowly,
     #[error("connection continues on another thread")]
     Moves(Handle),
     #[error("broker is stopping")]
@@ -143,6 +152,7 @@ impl Connection {
         Connection {
             input: Input::new(network.request_bytes_max as usize),
             out: Outgoing::default(),
+            out_kind: ResponseKind::Other,
             waiting: Waiting::default(),
             requests: requests.clone(),
             unsent: Vec::new(),
@@ -221,6 +231,7 @@ impl Connection {
             }
             CloseReason::SessionOver => info!(%peer, software, error = %end, "closed connection"),
             CloseReason::TooSlow
+            | CloseReason::ReadsTooSlowly
             | CloseReason::Frame(_)
             | CloseReason::Header(_)
             | CloseReason::Refused { .. }
@@ -314,10 +325,14 @@ impl Connection {
         // A stalled request is checked at most once per `CONTENTION_PAUSE`.
         let more_due_at = self.input.more_due_at().map(|at| at.max(Instant::now() + CONTENTION_PAUSE));
         let more_due_at = more_due_at.filter(|_| may_read);
+        let (input, budget) = (&mut self.input, &self.budget);
         let more_due = async {
-            match more_due_at {
-                Some(at) => tokio::time::sleep_until(at).await,
-                None => std::future::pending().await,
+            let Some(at) = more_due_at else { return std::future::pending().await };
+            tokio::time::sleep(STALL_PAUSE).await;
+            if input.hold_only_arrived(budget) {
+                std::future::pending().await
+            } else {
+                tokio::time::sleep_until(at).await
             }
         };
         let stream = &mut self.stream;
@@ -413,12 +428,18 @@ impl Connection {
     }
 
     async fn send(&mut self) -> Result<(), CloseReason> {
+        let kind = std::mem::replace(&mut self.out_kind, ResponseKind::Other);
         if send_at_once(&mut self.stream, &mut self.out)? != Sent::All {
+            let (budget, bytes) = (self.handlers.response_memory.budget(kind), self.out.bytes.len());
+            let charge = (bytes > FREE_BYTES).then(|| budget.charge(bytes));
             tokio::select! {
                 biased;
                 sent = send(&mut self.stream, &mut self.out, Some(self.idle_time_max), &self.handlers.cold_reads) => sent?,
                 () = &mut self.stop => return Err(CloseReason::Stopped),
                 never = keep_parked(&mut self.input, &self.budget) => match never {},
+                () = blocks_others(budget, bytes), if charge.is_some() && kind == ResponseKind::Other => {
+                    return Err(CloseReason::ReadsTooSlowly);
+                }
             }
         }
         // Like Kafka, count the time of the response as activity.
@@ -544,6 +565,7 @@ impl Connection {
         };
         self.record_answered(Answered::new(call, handled.waited));
         self.mute(handled.pause);
+        self.out_kind = handled.kind;
         self.flush().await
     }
 
@@ -585,6 +607,9 @@ impl Connection {
             handled.map_err(|refusal| CloseReason::Refused { api: call.api, version: call.version, refusal })?;
         self.record_answered(Answered::new(call, since.elapsed()));
         self.mute(pause);
+        if call.api == ApiKey::ShareFetch {
+            self.out_kind = ResponseKind::ForConsumer;
+        }
         self.flush().await
     }
 
@@ -618,6 +643,14 @@ fn record_sent(unsent: &mut Vec<Answered>, requests: &Requests, sent: Instant) {
 fn update_client_id(known: &mut Option<Arc<str>>, client_id: Option<&str>) {
     if known.as_deref() != client_id {
         *known = client_id.map(Arc::from);
+    }
+}
+
+/// Returns when a response of this size is overdue, and others wait for its memory.
+async fn blocks_others(budget: &ResponseBudget, bytes: usize) {
+    tokio::time::sleep(TAKES_RESPONSE_WITHIN + Duration::from_secs(bytes as u64 >> 20)).await;
+    while !budget.is_contended() {
+        tokio::time::sleep(CONTENTION_PAUSE).await;
     }
 }
 

@@ -10,6 +10,7 @@ pub(super) mod fetch_sessions;
 mod findings;
 mod observers;
 mod producer_ids;
+pub(super) mod response_memory;
 mod schema_registry;
 
 use crate::client::Router;
@@ -50,6 +51,7 @@ use klamm_services::health::Checks;
 use klamm_services::recovery::repair::{Repairs, Schedule};
 use observers::Observers;
 use producer_ids::ProducerIds;
+use response_memory::ResponseMemory;
 pub use schema_registry::SchemaRegistry;
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -124,6 +126,8 @@ pub struct NodeContext {
     pub router: Router,
     /// Permits to read from the disk on blocking threads.
     pub cold_reads: BlockingPermits,
+    /// The budgets for responses that wait for their clients.
+    pub response_memory: ResponseMemory,
     /// The quotas of clients, and what they have used.
     pub quotas: Arc<ClientQuotas>,
     /// Authorizes clients.
@@ -347,6 +351,7 @@ impl NodeContext {
             checks: Arc::default(),
             observers: Observers::default(),
             clients: Clients::default(),
+            response_memory: ResponseMemory::new(config.max_memory),
             refusals: Arc::default(),
             role,
             config,

@@ -152,7 +152,7 @@ impl SegmentReader<'_> {
         } else {
             self.last_end_before(limit, first_end)?
         };
-        Ok(Some(FoundBatches { slice: self.slice(start, end)?, next_offset }))
+        Ok(Some(FoundBatches { slice: self.slice(start, end, limit)?, next_offset }))
     }
 
     /// The end of the last batch that ends at or before `limit`, and the offset of the batch after it. `known_end` is the end of a
@@ -172,11 +172,13 @@ impl SegmentReader<'_> {
         Ok((end, None))
     }
 
-    fn slice(&self, start: u64, end: u64) -> Result<Slice, LogReadError> {
+    /// `limit` is the end that the reader has asked for.
+    fn slice(&self, start: u64, end: u64, limit: u64) -> Result<Slice, LogReadError> {
         let shared = &self.log.shared;
-        // A slice keeps its file open until it is sent, and one response can have thousands.
+        // A slice keeps its file open until it is sent, and one response can have thousands. Only its first batch exceeds the limit, which
+        // may be all the memory that is left for it.
         if end - start >= shared.tuning.copy_below_bytes
-            && Arc::strong_count(&shared.slices) <= shared.tuning.slices_max
+            && (end > limit || Arc::strong_count(&shared.slices) <= shared.tuning.slices_max)
         {
             let presence = if end <= self.present_end { Presence::Certain } else { Presence::Unknown };
             let (file, disk) = (self.source.file().clone(), shared.disk.clone());

@@ -1,14 +1,15 @@
 //! Decodes and encodes records with the schemas of a registry, and caches the schemas.
 //!
 //! Invariants:
-//! * the cache holds at most [`SCHEMAS_MAX`] schemas with [`TEXT_BYTES_MAX`] of text, and evicts the oldest first;
+//! * the cache holds at most [`SCHEMAS_MAX`] schemas with [`TEXT_BYTES_MAX`] of text, or less under a memory limit. It evicts the oldest
+//!   first, and always keeps the newest;
 //! * a failure is repeated from the cache for [`PAUSE`]: a registry that is down costs one timeout, not one for each record;
 //! * records with arbitrary ids cause at most [`FAILURES_MAX`] failed requests in each [`PAUSE`].
 
 use super::api::{Api, Transport};
 use super::codec::{Encoder, Schema};
 use super::{Decoded, Error, Selector, Supplement, Tag, Tagged};
-use crate::config::RegistryConfig;
+use crate::config::{MaxMemory, RegistryConfig};
 use indexmap::IndexMap;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -30,8 +31,9 @@ pub struct Registry {
 /// A schema, and the subject that selects its context.
 type Key = (Tag, Option<String>);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Cache {
+    text_bytes_max: usize,
     /// With the length of their text.
     schemas: IndexMap<Key, (Arc<Schema>, usize)>,
     failures: HashMap<Key, (Instant, Error)>,
@@ -49,6 +51,13 @@ impl Registry {
     /// Creates a client of the registry in a broker.
     pub fn built_in(transport: impl Transport + 'static) -> Registry {
         Registry { api: Api::built_in(Box::new(transport)), cache: Mutex::default() }
+    }
+
+    /// Keeps fewer compiled schemas, if the memory limit demands it.
+    #[must_use]
+    pub fn within(mut self, memory: MaxMemory) -> Registry {
+        self.cache.get_mut().text_bytes_max = memory.schema_text_bytes();
+        self
     }
 
     /// Sends a request of the REST API, and returns the JSON of its response.
@@ -110,6 +119,12 @@ impl Registry {
     }
 }
 
+impl Default for Cache {
+    fn default() -> Cache {
+        Cache { text_bytes_max: TEXT_BYTES_MAX, schemas: IndexMap::new(), failures: HashMap::new() }
+    }
+}
+
 impl Cache {
     /// `None` if the registry must be asked.
     fn get(&mut self, key: &Key, now: Instant) -> Option<Result<Arc<Schema>, Error>> {
@@ -127,9 +142,8 @@ impl Cache {
 
     fn insert(&mut self, key: Key, entry: (Arc<Schema>, usize)) {
         self.schemas.insert(key, entry);
-        while self.schemas.len() > SCHEMAS_MAX
-            || self.schemas.values().map(|(_, text_bytes)| text_bytes).sum::<usize>() > TEXT_BYTES_MAX
-        {
+        let text_bytes = |cache: &Cache| cache.schemas.values().map(|(_, text_bytes)| text_bytes).sum::<usize>();
+        while self.schemas.len() > SCHEMAS_MAX || (self.schemas.len() > 1 && text_bytes(self) > self.text_bytes_max) {
             self.schemas.shift_remove_index(0);
         }
     }
@@ -153,6 +167,9 @@ mod tests {
         assert!(cache.get(&key(1), Instant::now()).is_none() && cache.get(&key(2), Instant::now()).is_some());
         cache.insert(key(5000), (Arc::new(Schema::Json), TEXT_BYTES_MAX - 1));
         assert_eq!(cache.schemas.len(), 2);
+        cache.text_bytes_max = 100;
+        cache.insert(key(5001), (Arc::new(Schema::Json), 101));
+        assert_eq!(Vec::from_iter(cache.schemas.keys()), [&key(5001)]);
     }
 
     #[test]

@@ -79,6 +79,6 @@ impl SubjectVersion {
 pub(super) fn registry_of(request: &PageRequest) -> Option<Arc<Result<Registry, schema::Error>>> {
     request.running.registry.clone().or_else(|| {
         let transport = InProcess(request.running.context.registry.clone()?, request.viewer.clone());
-        Some(Arc::new(Ok(Registry::built_in(transport))))
+        Some(Arc::new(Ok(Registry::built_in(transport).within(request.services().config.max_memory))))
     })
 }

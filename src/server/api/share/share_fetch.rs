@@ -19,6 +19,7 @@ use crate::api::groups::conversions::text;
 use crate::api::records::leaders::Leaders;
 use crate::api::response::{milliseconds, throttle_ms};
 use crate::api::{Call, Services, TopicAccess};
+use crate::context::response_memory::ResponseKind;
 use crate::partition::Partition;
 use crate::quota::QuotaKind;
 use crate::runtime::logging::warn;
@@ -104,6 +105,9 @@ fn limits(services: &Services, call: &Call<'_>, request: &ShareFetchRequest) -> 
         .unwrap_or(0)
         .min(services.config.answers.fetch_bytes_max)
         .min(of_quota.unwrap_or(u32::MAX));
+    // The batches of a queue are always copied.
+    let allowance = services.response_memory.budget(ResponseKind::ForConsumer).allowance();
+    let bytes = bytes.min(u32::try_from(allowance).unwrap_or(u32::MAX));
     let mode = match request.share_acquire_mode {
         WHOLE_BATCHES => AcquireMode::WholeBatches,
         RECORD_LIMIT => AcquireMode::RecordLimit,

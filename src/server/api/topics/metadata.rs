@@ -22,6 +22,7 @@ use crate::api::failover::{is_omitted, is_still_listed, wait_for_new_leaders};
 use crate::api::groups::find_coordinator::create_internal_topic;
 use crate::api::names::wire_name;
 use crate::api::{Call, Services, mutation_quota};
+use crate::context::response_memory::ResponseKind;
 use crate::kraft::controller::{NewTopic, TopicError};
 use crate::metadata::{Broker, ClusterImage, Endpoint, Topic};
 use crate::runtime::logging::{info, warn};
@@ -42,6 +43,9 @@ const VERSION_LISTENER_NOT_FOUND: i16 = 6;
 /// The bit fields of authorized operations if the request does not ask for them.
 const OPERATIONS_NOT_REQUESTED: i32 = i32::MIN;
 
+/// A response with more partitions waits while the memory for responses is spent. Each takes about 50 bytes.
+const SMALL_PARTITIONS_MAX: usize = 1000;
+
 /// The requested topics.
 enum Wanted {
     All,
@@ -51,7 +55,12 @@ enum Wanted {
 
 pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: MetadataRequest) -> MetadataResponse {
     wait_for_new_leaders(services, call).await;
-    let topics = match wanted(call.version, &request) {
+    let wanted = wanted(call.version, &request);
+    let budget = services.response_memory.budget(ResponseKind::Other);
+    if budget.is_spent() && wanted.as_ref().is_ok_and(|wanted| is_large(&services.image(), wanted)) {
+        Box::pin(budget.wait_for_room()).await;
+    }
+    let topics = match wanted {
         Ok(Wanted::All) => all_topics(services, call),
         Ok(Wanted::Names(names)) => {
             let may_create = call.version < 4 || request.allow_auto_topic_creation;
@@ -97,6 +106,16 @@ fn wanted(version: i16, request: &MetadataRequest) -> Result<Wanted, ErrorCode> 
     }
     let names = topics.iter().filter_map(|topic| topic.name.as_ref()).map(|name| name.to_string());
     Ok(Wanted::Names(names.collect()))
+}
+
+fn is_large(image: &ClusterImage, wanted: &Wanted) -> bool {
+    let count = |topic: &std::sync::Arc<Topic>| topic.partitions.len();
+    let partitions: usize = match wanted {
+        Wanted::All => image.topics().map(count).sum(),
+        Wanted::Names(names) => names.iter().filter_map(|name| image.topic(name)).map(count).sum(),
+        Wanted::Ids(ids) => ids.iter().filter_map(|id| image.topic_by_id(*id)).map(count).sum(),
+    };
+    partitions > SMALL_PARTITIONS_MAX
 }
 
 /// Returns the error for all topics of the request. A missing name becomes an empty one, because older versions have no null.

@@ -33,6 +33,7 @@ mod wait;
 use crate::api::finish::{Used, finish};
 use crate::api::{Call, RequestError, Services, TopicAccess, milliseconds};
 use crate::context::fetch_sessions::Owner;
+use crate::context::response_memory::ResponseKind;
 use crate::quota::QuotaKind;
 use crate::runtime::{Outgoing, polled};
 use crate::security::{Operation, Resource};
@@ -61,13 +62,15 @@ pub struct Handled {
     pub pause: Option<Duration>,
     /// How long the request waited for records.
     pub waited: Duration,
+    /// The budget for the response.
+    pub kind: ResponseKind,
 }
 
 /// Handles a Fetch request, and waits for records if it asks for that. Earlier responses must have been sent. A client that exceeds
 /// its quota gets a response without records, and its connection must be muted for the returned time.
 pub async fn handle(services: &Services, call: &Call<'_>, request: Request, out: &mut Outgoing) -> Handled {
     if request.lease.is_some() && probe::respond(services, call, &request, out).is_some() {
-        return Handled { pause: None, waited: Duration::ZERO };
+        return Handled { pause: None, waited: Duration::ZERO, kind: ResponseKind::ForFollower };
     }
     let is_limited = services.quotas.has(QuotaKind::Fetch) || services.quotas.has(QuotaKind::Request);
     let mut limits = Limits::new(services, call, &request);
@@ -89,7 +92,7 @@ pub async fn handle(services: &Services, call: &Call<'_>, request: Request, out:
             let pause = finish(services, call, Used::Nothing, spent);
             services.failures.record(call.api, code.code());
             write_empty(call, code.code(), 0, pause, out);
-            return Handled { pause, waited: Duration::ZERO };
+            return Handled { pause, waited: Duration::ZERO, kind: limits.response_kind() };
         }
     };
     found.iter().for_each(|found| {
@@ -119,7 +122,7 @@ pub async fn handle(services: &Services, call: &Call<'_>, request: Request, out:
         }
         update_session(context, &found);
     }
-    Handled { pause, waited }
+    Handled { pause, waited, kind: limits.response_kind() }
 }
 
 /// Any client can send a replica id, so only one with the permission of a broker gets the priority of a follower.

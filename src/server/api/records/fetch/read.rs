@@ -1,6 +1,7 @@
 //! Reads the partitions of a Fetch request once.
 //!
 //! Invariants: worker threads read only from memory. If data must come from the disk, a blocking thread reads it, given a permit.
+//! Batches that are copied instead of sent from their file are charged to a budget, and the reading ends early when that is spent.
 
 use super::super::leaders::{find_topic, find_topic_for_broker};
 use super::preferred_read_replica::{VERSION_RACK, preferred_read_replica, rack_of};
@@ -8,6 +9,7 @@ use super::throttle;
 use crate::api::errors::{lookup_error, read_error};
 use crate::api::{Call, Services, milliseconds};
 use crate::context::fetch_sessions::{Context, Key, SessionPartition};
+use crate::context::response_memory::{FREE_BYTES, ResponseBudget, ResponseCharge, ResponseKind};
 use crate::metadata::ClusterImage;
 use crate::partition::{
     Bound, Fetcher, HostedTopic, HostedTopics, Minimum, Partition, Read, ReadError, ReadOutcome, Replica, SessionWait,
@@ -72,6 +74,10 @@ impl Limits {
         }
     }
 
+    pub(super) fn response_kind(&self) -> ResponseKind {
+        if self.is_follower { ResponseKind::ForFollower } else { ResponseKind::ForConsumer }
+    }
+
     /// Limits the response to the bytes that the quota allows in all its windows together. A larger one could never be sent.
     pub(super) fn bound_by_quota(&mut self, services: &Services, call: &Call<'_>) {
         if !self.is_consumer {
@@ -96,6 +102,8 @@ pub(super) struct FetchedPartition {
     pub(super) last_stable: i64,
     pub(super) log_start: i64,
     pub(super) slice: Option<Slice>,
+    /// For a slice in memory, unless the response is still small.
+    _charge: Option<ResponseCharge>,
     /// The producer id and first offset of aborted transactions among the records.
     pub(super) aborted: Vec<(i64, i64)>,
     /// The bytes that the client could read, within the partition's limit.
@@ -120,6 +128,7 @@ impl FetchedPartition {
             last_stable,
             log_start,
             slice: None,
+            _charge: None,
             aborted: Vec::new(),
             available: 0,
             is_caught_up: false,
@@ -195,6 +204,7 @@ fn read_all(
     let count = due.map_or(context.partition_count(), |due| due.positions.len());
     let image = (limits.follower.is_some() || limits.rack.is_some()).then(|| services.image());
     let is_throttled = limits.follower.is_some() && throttle::is_rate_exceeded(services);
+    let budget = services.response_memory.budget(limits.response_kind());
     let mut reader = Reader {
         services,
         call,
@@ -206,6 +216,9 @@ fn read_all(
         wait: due.map(|due| &due.wait),
         topic: None,
         bytes_left: limits.bytes_max,
+        budget,
+        copied_bytes: 0,
+        copied_bytes_max: budget.allowance(),
         is_first: true,
     };
     // `collect` into a `Result` would not reserve the memory in advance.
@@ -233,6 +246,9 @@ struct Reader<'a> {
     /// The topic of the last partition. Partitions of one topic are usually adjacent.
     topic: Option<(&'a TopicKey, Result<&'a HostedTopic, ErrorCode>)>,
     bytes_left: usize,
+    budget: &'a Arc<ResponseBudget>,
+    copied_bytes: usize,
+    copied_bytes_max: usize,
     is_first: bool,
 }
 
@@ -256,6 +272,15 @@ impl<'a> Reader<'a> {
             Ok(partition) => self.read_partition(at, partition, known),
             Err(code) => Ok(self.failed(at, code, None)),
         }
+    }
+
+    fn charge(&mut self, bytes: usize) -> Option<ResponseCharge> {
+        self.copied_bytes += bytes;
+        let charge = (self.copied_bytes > FREE_BYTES).then(|| self.budget.charge(bytes))?;
+        if self.budget.is_spent() {
+            self.copied_bytes_max = 0;
+        }
+        Some(charge)
     }
 
     /// Whether a follower fetches with the epoch of an earlier registration, from before its last restart.
@@ -320,13 +345,15 @@ impl<'a> Reader<'a> {
         let rack = self.image.as_ref().zip(self.limits.rack.as_deref());
         let preferred_replica =
             rack.and_then(|(image, rack)| preferred_read_replica(self.call, image, &partition, from, rack));
+        let wanted_bytes = usize::try_from(wanted.max_bytes).unwrap_or(0).min(self.bytes_left);
+        let memory_bytes = self.copied_bytes_max.saturating_sub(self.copied_bytes);
         let mut read = Read {
             from,
             current_epoch: epoch(wanted.current_leader_epoch, 9),
             last_fetched_epoch: epoch(wanted.last_fetched_epoch, 12),
             replica: self.limits.replica,
             bound: self.limits.bound,
-            bytes_max: usize::try_from(wanted.max_bytes).unwrap_or(0).min(self.bytes_left),
+            bytes_max: wanted_bytes.min(memory_bytes),
             minimum: if self.is_first { Minimum::OneBatch } else { Minimum::Nothing },
             read_mode: self.read_mode,
         };
@@ -345,6 +372,8 @@ impl<'a> Reader<'a> {
             Ok(ReadOutcome::Records(read)) => {
                 let bytes = read.slice.as_ref().map_or(0, length);
                 let available = if waits { 0 } else { usize::try_from(read.available_bytes).unwrap_or(usize::MAX) };
+                // Waiting for `min_bytes` would not make the response longer.
+                let is_cut = available.min(wanted_bytes) > memory_bytes.max(bytes);
                 self.bytes_left = self.bytes_left.saturating_sub(bytes);
                 self.is_first &= bytes == 0;
                 FetchedPartition {
@@ -354,8 +383,13 @@ impl<'a> Reader<'a> {
                     last_stable: read.positions.last_stable.offset.0,
                     log_start: read.positions.log_start.0,
                     aborted: read.aborted.iter().map(|(producer, first)| (producer.0, first.0)).collect(),
+                    _charge: matches!(read.slice, Some(Slice::Memory(_))).then(|| self.charge(bytes)).flatten(),
                     slice: read.slice,
-                    available: available.min(usize::try_from(wanted.max_bytes).unwrap_or(0)).max(bytes),
+                    available: if is_cut {
+                        usize::MAX
+                    } else {
+                        available.min(usize::try_from(wanted.max_bytes).unwrap_or(0)).max(bytes)
+                    },
                     is_caught_up: from >= read.positions.bound(self.limits.bound).offset
                         && !self.limits.follower.is_some_and(|follower| partition.needs_fetches_of(follower.id)),
                     diverging: None,
@@ -373,6 +407,7 @@ impl<'a> Reader<'a> {
                 last_stable: positions.last_stable.offset.0,
                 log_start: positions.log_start.0,
                 slice: None,
+                _charge: None,
                 aborted: Vec::new(),
                 available: 0,
                 is_caught_up: false,
