@@ -12,7 +12,7 @@ use super::supervisor::Supervisor;
 use super::{Broker, Error, as_formatted, certificates, liveness, metadata_updates, users};
 use crate::config::{BrokerConfig, SyncMode};
 use crate::http::AdminContext;
-use crate::metadata::ClusterImage;
+use crate::metadata::{ClusterImage, Timeline};
 use crate::partition::{Maintenance, PartitionManager};
 use crate::runtime::logging::{info, warn};
 use crate::runtime::{Clock, Disk, on_blocking_pool};
@@ -45,7 +45,8 @@ impl Broker {
                 Node { config: &config, clock: &clock, listeners: &listeners, first_users, supervisor: &supervisor };
             let Roles { partitions, access, lifecycle, controller, own_controller } =
                 node.start(disk, for_nodes).await?;
-            open_partitions(&partitions, access.membership.image()).await?;
+            let (image, timeline) = (access.membership.image(), access.membership.published().timeline());
+            open_partitions(&partitions, image, timeline).await?;
             let services = Handlers::new(config.clone(), clock, partitions.clone(), access);
             if let Some(broker) = &services.broker {
                 let local = LocalBroker {
@@ -213,8 +214,8 @@ fn log_memory_budget(config: &BrokerConfig) {
         "{} MiB for requests, {} for the cleaner, {} for responses, {} for uploads, {} for delayed records; recompressions: {}, searches: {}",
         config.network.request_memory_bytes >> 20,
         cleaner >> 20,
-        memory.transfer_bytes() >> 20,
         memory.response_bytes() >> 20,
+        memory.transfer_bytes() >> 20,
         memory.delayed_bytes() >> 20,
         memory.recompressions(),
         memory.searches(),
@@ -225,11 +226,15 @@ fn log_memory_budget(config: &BrokerConfig) {
     }
 }
 
-async fn open_partitions(partitions: &Arc<PartitionManager>, image: Arc<ClusterImage>) -> Result<(), Error> {
+async fn open_partitions(
+    partitions: &Arc<PartitionManager>,
+    image: Arc<ClusterImage>,
+    timeline: Timeline,
+) -> Result<(), Error> {
     let partitions = partitions.clone();
     on_blocking_pool(move || {
         partitions.begin()?;
-        partitions.rename_stray_partitions(&image)?;
+        partitions.rename_stray_partitions(&image, &timeline)?;
         partitions.apply(&image);
         partitions.reopen_after_full_disk();
         Ok(())

@@ -106,7 +106,12 @@ fn details(running: &Arc<RunningBroker>) -> Details {
         closed_listeners: closed.map(|listener| listener.name.clone()).collect(),
         partitions: replicas.figures[Figure::Online],
         offline_partitions: replicas.offline.iter().map(ToString::to_string).collect(),
-        free_bytes: context.services.partitions.space().ok().map(|space| space.free_bytes),
+        free_bytes: context
+            .services
+            .partitions
+            .space()
+            .ok()
+            .map(|space| context.services.partitions.within_limit(space).free_bytes),
         is_fenced: context.is_fenced(),
         is_full: context.services.image().brokers.len() > 1 && has_given_way(&context.services.partitions),
         is_outdated: context.services.newer_leaders().is_some(),

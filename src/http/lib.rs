@@ -37,7 +37,6 @@ mod reset;
 mod snapshot;
 mod summary;
 mod traffic;
-mod unread;
 mod viewer;
 #[cfg(not(feature = "console"))]
 mod without_console;
@@ -248,8 +247,8 @@ impl Admin {
         let history = Mutex::new(History::begin(&context));
         #[cfg(feature = "console")]
         let registry = context.services.config.admin.schema_registry.as_ref().map(|url| {
-            let registry = registry.map(|registry| registry.within(context.services.config.max_memory));
             let registry = Registry::new(&RegistryConfig { url: url.0.clone(), ..RegistryConfig::default() });
+            let registry = registry.map(|registry| registry.within(context.services.config.max_memory));
             Arc::new(registry.inspect_err(|error| warn!(%error, "cannot use [admin] schema_registry")))
         });
         let running = Arc::new(RunningBroker {
@@ -268,9 +267,6 @@ impl Admin {
             let _ = services.reporter.set(Arc::<RunningBroker>::downgrade(&running));
         }
         let _ = self.state.running.set(running.clone());
-        if running.context.services.config.storage.max_size.is_some() {
-            tokio::spawn(self.state.stop.clone().run_until_cancelled_owned(unread::watch(running.clone())));
-        }
         tokio::spawn(sample_history(running, self.state.stop.clone()));
     }
 }

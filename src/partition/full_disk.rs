@@ -15,6 +15,7 @@ use super::hosted::Partition;
 use super::leadership::Leadership;
 use super::manager::PartitionManager;
 use crate::runtime::Disk;
+use crate::storage::DiskReserve;
 use crate::types::{BrokerId, LeaderEpoch};
 use std::sync::atomic::Ordering;
 
@@ -51,6 +52,10 @@ impl Partition {
         if !leadership.isr.contains(&local) || leadership.isr.len() == 1 {
             return false;
         }
+        if self.background.availability.reserve.as_deref().is_some_and(refuses_only_producers) {
+            // With too small an ISR, the followers that have stopped for `max_size` would be needed, and copy far beyond their limits.
+            return self.is_spare(leadership, local);
+        }
         let was_refused = self.refused_in.get() == leadership.epoch;
         let is_useless = if leadership.is_local {
             leadership.epoch == first_epoch && (was_refused || !self.topic_partition().topic.is_internal())
@@ -81,7 +86,17 @@ impl PartitionManager {
 
     /// Whether the disk lacks space for users' records. Blocks on the disk.
     pub fn lacks_space(&self) -> bool {
-        self.reserve.is_short(self.now())
+        self.reserve.is_short(self.now()) || self.reserve.size_limit().refuses_producers()
+    }
+
+    /// The free space that users' records may take; `None` if the file system reports no sizes. Blocks on the disk.
+    pub fn free_bytes(&self) -> Option<u64> {
+        self.reserve.known_free_bytes()
+    }
+
+    /// The size at which `max_size` rolls the segments of a log of this size.
+    pub fn roll_bytes(&self, log_bytes: u64) -> u64 {
+        self.reserve.size_limit().roll_bytes(log_bytes)
     }
 
     /// Finds that out, for the replicas of a cluster. Blocks on the disk.
@@ -93,4 +108,8 @@ impl PartitionManager {
             self.applied.send_modify(|_| {});
         }
     }
+}
+
+fn refuses_only_producers(reserve: &DiskReserve) -> bool {
+    reserve.size_limit().refuses_producers() && !reserve.has_shortage()
 }

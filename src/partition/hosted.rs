@@ -298,6 +298,14 @@ impl Partition {
         self.log.requested_start()
     }
 
+    /// The first record with a timestamp of at least `at`, and the bytes from there to the log end. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The log cannot be read.
+    pub fn bytes_since(&self, at: TimestampMs) -> Result<Option<(storage::FoundRecord, u64)>, storage::LogReadError> {
+        self.log.bytes_since(at)
+    }
+
     /// The size of its log in bytes, without preallocated space.
     pub fn size_bytes(&self) -> u64 {
         self.log.size_bytes()

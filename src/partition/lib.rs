@@ -66,7 +66,7 @@ pub use hosted::{Acks, EpochEnd, Partition, Read, ReadOutcome, Replica, Timestam
 pub use hosted_topics::{HostedTopic, HostedTopics, LogHealth};
 pub use leadership::Leadership;
 pub use maintenance::Maintenance;
-pub use maintenance::max_size::{Shortened, SizeReport};
+pub use maintenance::max_size::report::{Shortened, SizeReport};
 pub use manager::PartitionManager;
 pub use put_back::{Comparison, PutBack, SetAsideOutline};
 pub use replicas::follower::{Branch, Continuation, FetchState, FetchedRecords};

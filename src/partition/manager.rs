@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! * the hosted partitions are one immutable value, replaced as a whole: a lookup takes no lock;
-//! * the data directory follows the metadata: the directory of an unknown topic is renamed to `-stray`, as in Kafka;
+//! * the data directory follows the metadata: the directory of an unknown topic is renamed to `-stray`, as in Kafka. Under
+//!   `max_size`, that of a topic whose deletion is proven goes, because it would take the place of live records;
 //! * the dynamic broker settings are those of the applied image. New ones are published, and applied to all open logs, before further
 //!   partitions are opened;
 //! * an image counts as applied when its partitions accept appends with its settings.
@@ -15,14 +16,14 @@ use super::hosted::{Background, Partition};
 use super::hosted_topics::{HostedTopic, HostedTopics};
 use super::maintenance::backup_pause::BackupPause;
 use super::maintenance::flushes::FlushQueue;
-use super::maintenance::max_size::SizeReport;
+use super::maintenance::max_size::report::SizeReport;
 use super::maintenance::rounds::RoundQueue;
 use super::replicas::isr_queue::{IsrChanges, IsrCriteria};
 use super::replicas::machine::Machine;
 use super::topic_cursor::{ChangedTopics, Plan, TopicCursor, TopicVersions};
 use super::{Error, LookupError};
 use crate::config::{BrokerConfig, DynamicSettings, LogConfig};
-use crate::metadata::{self, ClusterImage};
+use crate::metadata::{self, ClusterImage, Timeline};
 use crate::runtime::logging::{error, warn};
 use crate::runtime::metrics::Counter;
 use crate::runtime::{Clock, Disk, Space, Watched};
@@ -220,10 +221,13 @@ impl PartitionManager {
     ///
     /// # Errors
     /// The data directory could not be read or changed.
-    pub fn rename_stray_partitions(&self, image: &ClusterImage) -> Result<(), Error> {
+    pub fn rename_stray_partitions(&self, image: &ClusterImage, timeline: &Timeline) -> Result<(), Error> {
         let directory = self.directory.lock();
         let Some(directory) = &*directory else { return Ok(()) };
         let may_be_older = std::cell::LazyCell::new(|| directory.may_have_older_metadata() || image.awaits_copies());
+        // The mere absence of a topic proves nothing: the controllers may have lost a part of their log.
+        let is_deleted = |id| image.topic_by_id(id).is_none() && timeline.has_deleted(id);
+        let is_limited = self.reserve.size_limit().is_set();
         // With other replicas, elections know of the loss.
         directory.mark_missing_directories(|name| {
             let topic = image.topic(name.topic.as_str());
@@ -235,12 +239,20 @@ impl PartitionManager {
             let unclean_epoch = match topic.map(|topic| topic.partition(found.topic_partition.partition)) {
                 Some(Some(partition)) if partition.replicas.contains(&self.local) => continue,
                 Some(Some(partition)) => partition.placement.unclean_epoch,
+                None if is_limited && found.topic_id.is_some_and(is_deleted) => {
+                    directory.remove_deleted_partition(&found)?;
+                    continue;
+                }
                 Some(None) | None if *may_be_older => Some(LeaderEpoch(i32::MAX)),
                 Some(None) => continue,
                 None => None,
             };
             directory.rename_stray_partition(&found, unclean_epoch)?;
             self.background.damage.found.send_replace(());
+        }
+        if is_limited {
+            directory.remove_deleted_spares(is_deleted)?;
+            self.background.deletions.notify_one();
         }
         Ok(directory.accept_metadata()?)
     }
@@ -276,6 +288,7 @@ impl PartitionManager {
             self.hosted.store(Arc::new(HostedTopics::new(remaining)));
             deleted.iter().for_each(|topic| self.versions.record_deletion(topic));
             deleted.iter().for_each(|topic| Self::remove_topic(directory, topic));
+            self.free_for_limit(directory, &deleted);
             if let Err(e) = directory.sync_removals() {
                 error!(error = %e, "could not sync deletions; a power failure may restore deleted partitions");
             }
@@ -292,6 +305,10 @@ impl PartitionManager {
             topics.iter().for_each(|topic| self.configure(topic));
         }
         let changed: Vec<_> = image.topics().filter(|topic| unchanged(topic).is_none()).collect();
+        if self.reserve.size_limit().is_set() {
+            // Those of other brokers count too. That only makes the first segments of a log smaller.
+            self.reserve.size_limit().set_partition_count(image.topics().map(|topic| topic.partitions.len()).sum());
+        }
         topics.extend(self.host(directory, &changed, &before));
         if directory.may_have_lost_records() && !self.may_have_lost_records.swap(true, Ordering::Relaxed) {
             self.has_unreported_loss.store(true, Ordering::Relaxed);
@@ -301,6 +318,17 @@ impl PartitionManager {
             directory.save_applied(image.position);
         }
         self.applied.send_replace(image.position.offset);
+    }
+
+    /// Under `max_size`, removes the spare replicas of deleted topics too, and has the directory measured again.
+    fn free_for_limit(&self, directory: &DataDirectory, deleted: &[Arc<HostedTopic>]) {
+        if !self.reserve.size_limit().is_set() {
+            return;
+        }
+        if let Err(error) = directory.remove_deleted_spares(|id| deleted.iter().any(|topic| topic.id == id)) {
+            warn!(%error, "could not remove the replicas of a deleted topic that were set aside");
+        }
+        self.reserve.size_limit().wake_retention();
     }
 
     /// Tries again to open the partitions that failed because the disk was full, and restores the disk space that is reserved for the next

@@ -115,7 +115,7 @@ pub use producer::replay::ProducerReplay;
 pub use reindex::distrust_indexes;
 pub use set_aside::{SetAside, SetAsideChunk, SetAsideKind};
 pub use space::disk_reserve::DiskReserve;
-pub use space::size_limit::SizeLimit;
+pub use space::size_limit::{Refused, SizeLimit};
 pub use stray_files::StrayFiles;
 pub use tuning::{Allocation, Tuning};
 pub use usage::{DirectoryUsage, SegmentUsage};

@@ -16,6 +16,7 @@
 #![forbid(unsafe_code)]
 
 pub mod balance;
+pub mod capacity;
 pub mod diagnosis;
 pub mod filter;
 pub mod health;

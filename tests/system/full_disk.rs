@@ -16,11 +16,13 @@ use tempfile::TempDir;
 
 use crate::loop_device::LoopDevice;
 use crate::support::batch::Batch;
-use crate::support::broker::Broker;
+use crate::support::broker::{self, Broker};
+use crate::support::nodes::klamm;
 use crate::support::process::works;
 use crate::support::raw::Client;
 use crate::support::refusal::refusal;
 use crate::support::requests::{Topic, batches, fetch, new_producer, produce};
+use crate::support::tiered::list_offset;
 use crate::support::wait_until;
 
 const SETTINGS: [&str; 3] =
@@ -130,6 +132,48 @@ fn count(broker: &Broker, line: &str) -> usize {
 
 const REJECTING: &str = "rejecting records until there is space";
 const ACCEPTING: &str = "disk space available again";
+
+#[test]
+fn a_disk_with_less_room_than_max_size_sets_the_limit_and_no_record_goes_for_other_programs() {
+    let disk = Small::mount();
+    let folder = disk.folder();
+    let mut command = broker::command(&folder.path().join(broker::DATA), &[]);
+    command.env("KLAMM_STORAGE_MAX_SIZE", "1GiB");
+    let mut broker = Broker::start_by(folder, command).0;
+    wait_until("the start has warned", || count(&broker, "the disk would be full before max_size is reached") == 1);
+    let topic = Topic::create(&mut broker.client(), 1, &[]);
+    let write = |client: &mut Client, count| {
+        let is_taken =
+            |client: &mut Client| produce(client, 9, &topic, 0, Batch::of(&[&value(0)]).build()).error_code == 0;
+        (0..count).for_each(|_| wait_until("a record is accepted", || is_taken(client)));
+    };
+    let start = |broker: &Broker| list_offset(&mut broker.client(), &topic, 0, -2).unwrap();
+    write(&mut broker.client(), 1000);
+    // A stop ends the round that may be running.
+    broker.stop();
+    broker.restart();
+    wait_until("a tenth is free", || disk.free_bytes() >= RESERVE_BYTES + SMALL_BYTES / 12);
+    let before = start(&broker);
+    assert!((500..750).contains(&before), "the log begins at {before}");
+
+    let other = disk.fill();
+    File::options().write(true).open(&other).unwrap().set_len(other.metadata().unwrap().len() - RESERVE_BYTES).unwrap();
+    for _ in 0..2 {
+        wait_until("health names the cause", || {
+            klamm(&["cluster", "health", "--brokers", broker.address()]).output.contains("other files take")
+        });
+        assert!(
+            (0..1000)
+                .any(|_| produce(&mut broker.client(), 9, &topic, 0, Batch::of(&[&value(0)]).build()).error_code != 0)
+        );
+        broker.stop();
+        broker.restart();
+        assert_eq!(start(&broker), before);
+    }
+    std::fs::remove_file(other).unwrap();
+    write(&mut broker.client(), 200);
+    assert!(start(&broker) > before);
+}
 
 #[test]
 fn records_are_rejected_until_there_is_space_and_everything_else_continues() {

@@ -1,5 +1,6 @@
 //! `klamm cluster`: brokers, partition health, features and the metadata quorum.
 
+mod capacity;
 mod controllers;
 mod elect;
 mod health;
@@ -46,6 +47,8 @@ enum Command {
     Info,
     /// Ask the controllers and every broker what is wrong; exit with 1 if anything is.
     Health,
+    /// Show how fast each topic grows, and when each broker will reach max_size or fill its disk.
+    Capacity,
     /// List features with their levels.
     Features,
     /// List the voters and observers of the metadata quorum, with their lag.
@@ -123,6 +126,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         Command::Health => unreachable!("it opens its own connections"),
         Command::CancelMoves(options) => moves::run_cancel(cluster, &options, output).await,
         Command::Unregister(options) => unregister::run(cluster, &options).await,
+        Command::Capacity => capacity::run(cluster, output).await,
         Command::Features => features(cluster, output).await,
         Command::Quorum => quorum(cluster, output).await,
         Command::AddController { id } => controllers::add(cluster, id).await,

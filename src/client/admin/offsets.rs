@@ -112,6 +112,16 @@ impl Admin {
         Partial { found: ranges.collect(), errors: ends.errors }
     }
 
+    /// The first offsets of these partitions. The result lacks those whose leader is unknown or fails.
+    pub async fn known_starts(&self, partitions: impl IntoIterator<Item = Partition>) -> HashMap<Partition, i64> {
+        let specs = Specs::from_iter(partitions.into_iter().map(|partition| (partition, OffsetSpec::Start)));
+        if specs.is_empty() {
+            return HashMap::new();
+        }
+        let leaders = self.router.known_leaders(&super::topics_of(specs.keys())).await.unwrap_or_default();
+        self.list_offsets(&specs, &leaders, Isolation::ReadUncommitted).await.found
+    }
+
     /// The end of a leader epoch in each of these partitions. The result lacks those whose leader fails or lacks the epoch.
     pub async fn epoch_ends(&self, epochs: &BTreeMap<Partition, i32>) -> Result<HashMap<Partition, i64>, Error> {
         let leaders = &self.last_leaders(epochs.keys().collect()).await?;

@@ -82,6 +82,12 @@ pub(super) async fn show(request: PageRequest) -> Result<Response, HttpError> {
     Ok(page::show(request, build).await)
 }
 
+/// The head of the pages about brokers.
+pub(super) fn head(current: &'static str) -> Head {
+    let tabs = vec![("cluster".into(), "Nodes"), ("capacity".into(), "Capacity")];
+    Head::new(Section::Brokers, "Brokers").with_tabs(tabs, current)
+}
+
 /// The metadata, and the sizes of this broker's replicas.
 fn local_overview(request: &PageRequest) -> Overview {
     let context = &request.running.context;
@@ -90,7 +96,10 @@ fn local_overview(request: &PageRequest) -> Overview {
     let mut overview = Overview::default();
     let config = hosted.config();
     for broker in image.brokers.values().filter(|broker| !broker.fenced) {
-        let space = (broker.id == config.node_id).then(|| hosted.space().ok()).flatten();
+        let space = (broker.id == config.node_id)
+            .then(|| hosted.space().ok())
+            .flatten()
+            .map(|space| hosted.within_limit(space));
         let state = BrokerState { rack: broker.rack.clone(), free_bytes: space.map(|space| space.free_bytes) };
         overview.brokers.insert(broker.id.0, state);
     }
@@ -225,7 +234,7 @@ impl Cluster {
 
 impl Page for Cluster {
     fn head(&self, _: &PageRequest) -> Head {
-        Head::new(Section::Brokers, "Brokers")
+        head("Nodes")
     }
 
     fn render(&self, _: &PageRequest) -> Html {

@@ -21,6 +21,7 @@ mod address;
 mod assets;
 mod brokers;
 mod bucket;
+mod capacity;
 mod client_metrics;
 mod clients;
 mod cluster;
@@ -68,6 +69,7 @@ pub(super) fn routes() -> Router<Arc<AdminState>> {
         .route("/transactions", page(transactions::build))
         .route("/transactions/abort", post(transactions::abort))
         .route("/cluster", get(cluster::show))
+        .route("/capacity", page(capacity::build))
         .route("/bucket", page(bucket::build))
         .route("/schemas", page(schemas::build))
         .route("/mirrors", page(mirrors::build))

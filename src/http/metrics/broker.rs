@@ -13,6 +13,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
+/// An application with a random group id leaves a group behind at each start.
+const MISSED_SERIES_MAX: usize = 200;
+
 pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fmt::Result {
     cluster(page, running, snapshot)?;
     quorum(page, running, snapshot)?;
@@ -161,11 +164,12 @@ fn max_size(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
     page.gauge("klamm_max_size_bytes", "The most that the data directory may take", report.max_bytes)?;
     let help = "The part of the data directory that max_size may not remove. Above four fifths, records are refused";
     page.gauge("klamm_max_size_spared_bytes", help, report.spared_bytes)?;
-    let reaches = report.shortened.iter().map(|(topic, one)| ([("topic", topic.as_str())], one.reach(now).as_secs()));
+    let reaches = report.shortened().iter().map(|(topic, one)| ([("topic", topic.as_str())], one.reach(now).as_secs()));
     page.gauges("klamm_max_size_reach_seconds", "How far back a topic reaches that max_size has shortened", reaches)?;
     let missed = services.checks.missed_records.recent(now);
-    let missed = missed.iter().map(|(group, topic)| ([("group", group.as_str()), ("topic", topic.as_str())], 1));
-    let help = "1 if records were deleted in the last hour that a group with members had not read";
+    let missed = missed.iter().take(MISSED_SERIES_MAX);
+    let missed = missed.map(|loss| ([("group", loss.group.as_str()), ("topic", loss.topic.as_str())], 1));
+    let help = "1 if a group was seen in the last hour to have missed records that were deleted";
     page.gauges("klamm_max_size_missed_records", help, missed)
 }
 

@@ -12,7 +12,6 @@ mod compaction_state;
 pub(super) mod flushes;
 pub(super) mod max_size;
 pub(super) mod rounds;
-mod size_plan;
 mod tasks;
 
 use super::chores::Chore;
@@ -57,7 +56,7 @@ impl Maintenance {
         let reserve = &self.partitions.reserve;
         self.delete_old_segments();
         self.limit_size();
-        if !reserve.has_shortage() && !reserve.size_limit().is_refusing() {
+        if !reserve.has_shortage() && !reserve.size_limit().refuses_producers() {
             return false;
         }
         self.delete_files(TimestampMs(i64::MAX));

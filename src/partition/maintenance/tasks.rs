@@ -105,7 +105,7 @@ async fn repeat(interval: Duration, work: impl Fn() + Clone + Send + 'static) {
 async fn apply_retention(maintenance: Arc<Maintenance>) {
     let (partitions, limit) = (&maintenance.partitions, maintenance.partitions.reserve.size_limit());
     let interval = partitions.config().storage.retention_check_interval.clamp(INTERVAL_MIN, FOREVER);
-    if limit.max_bytes().is_some() {
+    if limit.is_set() {
         // Logs that are not open yet would count as spared.
         partitions.wait_applied(Offset(1)).await;
         limit.wake_retention();

@@ -265,6 +265,18 @@ impl Partition {
         appended
     }
 
+    /// Notes the last stable offset of the leader.
+    pub fn follow_stable_end(&self, leader_end: Offset) {
+        self.following.set_leader_stable_end(leader_end);
+    }
+
+    /// The offset below which all transactions are known to have ended. A follower that is behind may lack their markers.
+    pub(crate) fn known_stable_end(&self) -> Offset {
+        let positions = self.positions();
+        let reported = if self.leadership().is_local { Offset::ZERO } else { self.following.leader_stable_end() };
+        positions.last_stable.offset.max(reported.min(positions.high_watermark.offset))
+    }
+
     /// Deletes the committed records below the log start offset of the leader.
     pub fn follow_log_start(&self, leader_start: Offset) {
         let start = leader_start.min(self.positions().high_watermark.offset);

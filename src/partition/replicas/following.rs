@@ -11,6 +11,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 pub(crate) struct Following {
     /// The high watermark in the leader's last response.
     leader_end: AtomicI64,
+    /// The last stable offset of the leader, as it was last reported.
+    leader_stable_end: AtomicI64,
     /// Set if this follower began with an empty log.
     full_copy: Mutex<Option<FullCopy>>,
     /// The last epoch whose leader is known to have all committed records of this replica.
@@ -24,6 +26,14 @@ pub(crate) struct Following {
 impl Following {
     pub(super) fn leader_end(&self) -> Offset {
         Offset(self.leader_end.load(Ordering::Relaxed))
+    }
+
+    pub(super) fn leader_stable_end(&self) -> Offset {
+        Offset(self.leader_stable_end.load(Ordering::Relaxed))
+    }
+
+    pub(super) fn set_leader_stable_end(&self, end: Offset) {
+        self.leader_stable_end.store(end.0, Ordering::Relaxed);
     }
 
     pub(super) fn set_leader_end(&self, end: Offset) {

@@ -247,10 +247,17 @@ impl Services {
             self.mirrors.tasks(),
             self.tier.get().map(Tier::tasks).unwrap_or_default(),
             vec![Box::pin(self.repairs().run(self.after_repair())), Box::pin(self.repairs().find_spares())],
+            Vec::from_iter(self.config.storage.max_size.map(|_| self.watch_missed_records())),
         ]
         .into_iter()
         .flatten()
         .collect()
+    }
+
+    fn watch_missed_records(&self) -> Task {
+        let (checks, groups, partitions) = (self.checks.clone(), self.groups.clone(), self.partitions.clone());
+        let admin = crate::client::admin::Admin::new(self.router.clone());
+        Box::pin(async move { checks.missed_records.watch(groups, partitions, admin).await })
     }
 
     pub(crate) fn repairs(&self) -> Repairs {
@@ -344,6 +351,7 @@ impl NodeContext {
         NodeContext {
             first_topics: OnceLock::new(),
             cold_reads: BlockingPermits::new(COLD_READS_AT_ONCE_MAX),
+            response_memory: ResponseMemory::new(config.max_memory),
             quotas: Arc::new(client_quotas(&config.quotas)),
             authorizer: Arc::new(Authorizer::new(config.authorizer.as_ref(), membership.published().images())),
             failures: Failures::default(),
@@ -351,7 +359,6 @@ impl NodeContext {
             checks: Arc::default(),
             observers: Observers::default(),
             clients: Clients::default(),
-            response_memory: ResponseMemory::new(config.max_memory),
             refusals: Arc::default(),
             role,
             config,

@@ -1,6 +1,6 @@
 //! A tagged field of DescribeLogDirs, with which the console and commands ask about applications. Both directions are JSON.
 
-use crate::client::admin::{Admin, GroupLag};
+use crate::client::admin::{Admin, GroupLag, ask_each};
 use crate::client::query::{self, Permission, typed_reply};
 use crate::client::security::{Operation, Resource};
 use crate::client::{Error, Partition};
@@ -8,6 +8,7 @@ use crate::types::TimestampMs;
 use crate::wire::extensions::APPLICATIONS_TAG;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// A group is stuck, or waits too long for a transaction, after this time.
 pub const STUCK_MS: u64 = 60_000;
@@ -31,6 +32,8 @@ pub enum Query {
     DeadLetterTopics,
     /// A list of each [`Origin`] with its number of connections.
     Clients,
+    /// The names of the topics that the broker's `max_size` has shortened.
+    ShortenedTopics,
 }
 
 /// What a coordinator has observed of a group.
@@ -136,10 +139,19 @@ impl query::Query for Query {
     fn permission(&self) -> Permission<'_> {
         match self {
             Query::Group(id) => Permission::On(Operation::Describe, Resource::Group(id)),
-            Query::TroubledGroups | Query::Backlogs | Query::DeadLetterTopics => Permission::None,
+            Query::TroubledGroups | Query::Backlogs | Query::DeadLetterTopics | Query::ShortenedTopics => {
+                Permission::None
+            }
             Query::Clients => Permission::On(Operation::Describe, Resource::Cluster),
         }
     }
+}
+
+/// The topics that `max_size` has shortened, as far as the brokers respond.
+pub async fn shortened_topics(admin: &Admin) -> BTreeSet<String> {
+    let ask =
+        async |broker: i32| Ok(Query::ShortenedTopics.ask::<Vec<String>>(admin, broker).await?.unwrap_or_default());
+    ask_each(admin.router().brokers(), ask).await.found.into_iter().collect()
 }
 
 impl Query {

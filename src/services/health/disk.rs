@@ -18,6 +18,9 @@ pub(super) fn check_space(broker: &Examined<'_>) -> Option<Finding> {
         let problem = "The data directory does not respond.";
         return Some(Harm::Outage.finding("data_directory", problem, "Check its disk and mount."));
     };
+    if let Some(finding) = super::max_size::check_reach(broker, space) {
+        return Some(finding);
+    }
     (space.free_bytes < space.total_bytes / 100 * FREE_PERCENT_MIN).then(|| {
         let problem =
             format!("The disk is nearly full: {} of {} are free.", bytes(space.free_bytes), bytes(space.total_bytes));

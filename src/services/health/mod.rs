@@ -9,6 +9,7 @@ pub(crate) mod listeners;
 mod max_size;
 pub mod shares;
 
+use crate::applications::missed::MissedRecords;
 use crate::client::security::ListenerSecurity;
 use crate::metadata::ClusterImage;
 use crate::partition::{Maintenance, PartitionManager};
@@ -30,7 +31,7 @@ const SEARCH_INTERVAL_DURING_ALERT: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub struct Checks {
     /// Filled by the task that watches the groups.
-    pub missed_records: max_size::MissedRecords,
+    pub missed_records: MissedRecords,
     parts: OnceLock<(Arc<Maintenance>, Listeners)>,
     last_search: Mutex<Option<Search>>,
 }
@@ -68,7 +69,7 @@ impl Checks {
         let mut findings = Vec::new();
         findings.extend(disk::check_space(broker));
         findings.extend(max_size::check_spared(broker));
-        findings.extend(self.missed_records.check(broker));
+        findings.extend(max_size::check_missed(broker, &self.missed_records));
         findings.extend(disk::check_offline(broker));
         findings.extend(disk::check_damage(broker));
         findings.extend(disk::check_flushes(broker));

@@ -1,7 +1,7 @@
 //! Collects what only this broker can see, for the console and `klamm cluster health`.
 
 use super::LocalData;
-use super::query::{Findings, Obstacle, RestartObstacles};
+use super::query::{Findings, Obstacle, RestartObstacles, Room};
 use super::spares::list_settled;
 use crate::client::admin::partition_key;
 use crate::health::listeners;
@@ -44,6 +44,11 @@ impl LocalData {
             ..Findings::default()
         };
         let is_full = self.partitions.lacks_space();
+        let limit_bytes = self.partitions.size_report().map(|report| report.limit_bytes);
+        let bytes = limit_bytes.or_else(|| Some(self.partitions.space().ok()?.total_bytes));
+        findings.room = bytes.map(|bytes| Room { bytes, is_max_size: limit_bytes.is_some(), is_full });
+        let shortened = self.partitions.shortened_topics().into_iter();
+        findings.shortened = shortened.map(|(topic, reach)| (topic.to_string(), reach.as_secs())).collect();
         for partition in self.partitions.online() {
             let name = || partition_key(partition.topic_partition());
             let is_refused = partition.role().suspension() == Some(Suspension::LogAheadOfMetadata);

@@ -1,6 +1,7 @@
-//! Answers the [queries](query) of `klamm cluster health`, `set-aside` and `skip-damage`. The server has authorized them.
+//! Answers the [queries](query) of `klamm cluster health`, `capacity`, `set-aside` and `skip-damage`. The server has authorized them.
 //! [`repair`] and `spares` work without a command.
 
+pub mod capacity;
 mod findings;
 pub mod query;
 pub mod repair;
@@ -59,6 +60,7 @@ impl LocalData {
         }
         Ok(match query {
             Query::Findings => reply_from_disk(move || self.findings()).await,
+            Query::Capacity => reply_from_disk(move || Ok(self.capacity())).await,
             Query::List => reply_from_disk(move || self.list()).await,
             Query::Check(name, offset) => {
                 self.find(&name)?.suspect(offset..Offset(offset.0.saturating_add(1)));

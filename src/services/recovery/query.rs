@@ -21,6 +21,8 @@ pub type PartitionName = (String, i32);
 pub enum Query {
     /// [`Findings`].
     Findings,
+    /// [`Capacity`](super::capacity::Capacity).
+    Capacity,
     /// Another replica, or a command, has got a damaged batch at this offset. `()`.
     Check(PartitionName, Offset),
     /// The names of the replicas of a partition that were set aside.
@@ -84,6 +86,19 @@ pub struct Findings {
     /// What needs attention, and can be judged without the other brokers.
     pub list: Vec<Finding>,
     pub restart_obstacles: RestartObstacles,
+    pub room: Option<Room>,
+    /// The topics that `max_size` has shortened, each with the seconds that it reaches back.
+    pub shortened: Vec<(String, u64)>,
+}
+
+/// The most that the data directory of a broker can take.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Room {
+    pub bytes: u64,
+    /// Otherwise it is the size of the disk.
+    pub is_max_size: bool,
+    /// Whether the broker refuses records for lack of it.
+    pub is_full: bool,
 }
 
 /// Why a node could not rejoin the cluster after a restart, as far as one broker can tell.
@@ -150,7 +165,7 @@ impl query::Query for Query {
 
     fn permission(&self) -> Permission<'_> {
         match self {
-            Query::Findings | Query::List => Permission::On(Operation::Describe, Resource::Cluster),
+            Query::Findings | Query::Capacity | Query::List => Permission::On(Operation::Describe, Resource::Cluster),
             Query::Check(..) | Query::EarlierReplicas(..) | Query::Copy { .. } | Query::Compare { .. } => {
                 Permission::On(Operation::ClusterAction, Resource::Cluster)
             }

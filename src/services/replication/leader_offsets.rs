@@ -16,6 +16,8 @@ use std::ops::Range;
 /// Not the local start: a follower that began there would lose the records in the bucket when it leads.
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
+const CONSUMER: BrokerId = BrokerId(-1);
+const READ_COMMITTED: i8 = 1;
 
 /// The offsets in the leader's log of each partition, in the same order.
 pub(super) async fn ask(
@@ -35,6 +37,17 @@ pub(super) async fn starts(
     partitions: &[(&TopicPartition, LeaderEpoch)],
 ) -> Result<Vec<Result<Offset, ErrorCode>>, Error> {
     ask_all(connection, follower, partitions, EARLIEST).await
+}
+
+/// The last stable offset of each partition, in the same order. Only a consumer can ask for it.
+pub(super) async fn stable_ends(
+    connection: &mut Connection,
+    partitions: &[(&TopicPartition, LeaderEpoch)],
+) -> Result<Vec<Option<Offset>>, Error> {
+    let queries = partitions.iter().map(|&(partition, epoch)| OffsetQuery { partition, epoch, timestamp: LATEST });
+    let request = request_of(CONSUMER).with_isolation_level(READ_COMMITTED);
+    let ends = send(connection, request, &Vec::from_iter(queries)).await?;
+    Ok(ends.into_iter().map(|end| end.ok().flatten()).collect())
 }
 
 /// How a follower whose fetch was out of range gets back into the `offsets` of the leader's log.
@@ -78,13 +91,24 @@ pub async fn list_offsets(
     follower: BrokerId,
     queries: &[OffsetQuery<'_>],
 ) -> Result<Vec<Result<Option<Offset>, ErrorCode>>, Error> {
+    send(connection, request_of(follower), queries).await
+}
+
+fn request_of(follower: BrokerId) -> ListOffsetsRequest {
+    ListOffsetsRequest::default().with_replica_id(messages::BrokerId(follower.0))
+}
+
+async fn send(
+    connection: &mut Connection,
+    mut request: ListOffsetsRequest,
+    queries: &[OffsetQuery<'_>],
+) -> Result<Vec<Result<Option<Offset>, ErrorCode>>, Error> {
     let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
     for &OffsetQuery { partition: name, epoch, timestamp } in queries {
         let partition = ListOffsetsPartition::default().with_partition_index(name.partition.0);
         let partition = partition.with_current_leader_epoch(epoch.0).with_timestamp(timestamp);
         topics.entry(name.topic.as_str()).or_default().push(partition);
     }
-    let mut request = ListOffsetsRequest::default().with_replica_id(messages::BrokerId(follower.0));
     for (name, partitions) in topics {
         request.topics.push(ListOffsetsTopic::default().with_name(topic_name(name)).with_partitions(partitions));
     }

@@ -1,4 +1,5 @@
-//! Lets followers that wait for disk space, and so do not fetch, delete the records that their leaders have deleted.
+//! Lets followers that wait for disk space, and so do not fetch, delete the records that their leaders have deleted. They also learn
+//! which transactions have ended, so that `max_size` no longer spares the records behind them.
 //!
 //! Invariant: as after a fetch, the log start moves at most to the follower's own high watermark.
 
@@ -60,6 +61,13 @@ impl Replication {
         let mut connection = self.member.connect(leader, RESPONSE_TIMEOUT).await?;
         let names: Vec<_> = followers.iter().map(|(one, epoch)| (one.topic_partition(), *epoch)).collect();
         let starts = leader_offsets::starts(&mut connection, self.member.membership().node_id, &names).await?;
+        if self.partitions.size_report().is_some() {
+            for ((partition, _), end) in
+                followers.iter().zip(leader_offsets::stable_ends(&mut connection, &names).await?)
+            {
+                end.into_iter().for_each(|end| partition.follow_stable_end(end));
+            }
+        }
         let is_denied = starts.contains(&Err(ErrorCode::TopicAuthorizationFailed));
         let advance = move || {
             for ((partition, epoch), start) in followers.into_iter().zip(starts) {

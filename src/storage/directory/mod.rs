@@ -24,6 +24,7 @@ mod replacement;
 pub(super) mod restore_mark;
 mod salvage;
 pub(super) mod seed;
+pub(super) mod size_record;
 pub(super) mod startup_reserve;
 mod state;
 mod truncation;
@@ -190,7 +191,7 @@ impl DataDirectory {
         let failed = boot.as_ref().map(|boot| FailedPartitions::from_boot_record(&boot.failed));
         let disk_reserve = DiskReserve::new(disk.clone(), path, tuning.reserve_bytes).with_max_size(tuning.max_size);
         let tuning = Tuning { allocation: allocation_for(path, tuning.allocation), ..tuning }
-            .within(disk_reserve.size_limit().max_bytes());
+            .within(disk_reserve.size_limit().limit_bytes());
         let shared = Arc::new(Shared {
             disk_reserve: Arc::new(disk_reserve),
             file_system: FileSystemSync::open(path).map_err(Error::io("open", path))?,

@@ -6,7 +6,7 @@ use crate::layout::partition_directory::{DELETE, FoundPartition, METADATA};
 use crate::log::Log;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
-use crate::set_aside::{confirm_deleted, keep_topic_name, suffix_for};
+use crate::set_aside::{SetAside, SetAsideKind, confirm_deleted, keep_topic_name, suffix_for};
 use crate::system;
 use crate::types::{LeaderEpoch, Offset, TimestampMs, TopicId, TopicPartition};
 use crate::{Error, checkpoint};
@@ -150,6 +150,33 @@ impl DataDirectory {
             %topic, %partition, path = %renamed.display(),
             "renamed the directory of a partition that the metadata does not assign to this broker. See `klamm cluster set-aside`"
         );
+        Ok(())
+    }
+
+    /// Removes the directory of a partition whose topic was deleted while the broker was stopped.
+    ///
+    /// # Errors
+    /// The directory cannot be renamed.
+    pub fn remove_deleted_partition(&self, found: &FoundPartition) -> Result<(), Error> {
+        let TopicPartition { topic, partition } = &found.topic_partition;
+        self.removals.push(TimestampMs(i64::MIN), self.rename(&found.path, &found.topic_partition, DELETE)?);
+        info!(%topic, %partition, "topic was deleted while this broker was stopped; deleting the local replica");
+        Ok(())
+    }
+
+    /// Removes the spare replicas that were set aside, if their topic `is_deleted`.
+    ///
+    /// # Errors
+    /// A directory cannot be read or renamed.
+    pub fn remove_deleted_spares(&self, is_deleted: impl Fn(TopicId) -> bool) -> Result<(), Error> {
+        for aside in SetAside::directories(&self.path)? {
+            if aside.kind == SetAsideKind::Spare && aside.topic_id().is_some_and(&is_deleted) {
+                let (path, renamed) = (self.path.join(&aside.name), self.unique_path(&aside.partition, DELETE));
+                self.disk().rename(&path, &renamed).map_err(Error::io("rename", &path))?;
+                self.removals.push(TimestampMs(i64::MIN), renamed);
+                info!(path = aside.name, "topic was deleted; deleting its replica that was set aside");
+            }
+        }
         Ok(())
     }
 

@@ -80,7 +80,7 @@ impl Log {
     }
 
     /// The largest timestamp by the batches as far as they are known, and otherwise by the time index.
-    fn largest_known(&self, segment: &Segment) -> Result<(TimestampMs, Offset), Error> {
+    pub(super) fn largest_known(&self, segment: &Segment) -> Result<(TimestampMs, Offset), Error> {
         let inherited = segment.age.known();
         if let Some(known) =
             inherited.filter(|known| !known.is_damaged && segment.end() <= segment.age.inherited_bytes())

@@ -153,6 +153,10 @@ impl<'a> Appender<'a> {
                 continue;
             }
             let info = &mut batch.info;
+            if self.log.shared.disk_reserve.size_limit().refuses_producers() && !self.may_use_reserve(info) {
+                let source = self.log.shared.disk_reserve.refusal();
+                return Err(AppendError::DiskFull { bytes: info.size_bytes.into(), source });
+            }
             (info.base_offset, info.leader_epoch) = (next_offset, leader_epoch);
             info.max_timestamp = append_time.unwrap_or(info.max_timestamp);
             if !limits.allow(bytes, info) {
@@ -235,7 +239,7 @@ impl<'a> Appender<'a> {
 
     /// Checks for space before a new segment is created: its index and snapshot files would use the reserve.
     fn check_disk_space(&self, first: &BatchInfo, now: TimestampMs) -> Result<(), AppendError> {
-        if self.origin() == Origin::Internal || first.attributes.is_control() {
+        if self.may_use_reserve(first) {
             return Ok(());
         }
         let bytes = first.size_bytes.into();
@@ -255,6 +259,10 @@ impl<'a> Appender<'a> {
             }
             self.append_error(0, error)
         })
+    }
+
+    fn may_use_reserve(&self, batch: &BatchInfo) -> bool {
+        self.origin() == Origin::Internal || batch.attributes.is_control()
     }
 
     fn origin(&self) -> Origin {
@@ -375,6 +383,7 @@ impl<'a> Appender<'a> {
         let active = Arc::new(Segment::active(base_offset, base_bytes, 0, Index::default(), &progress));
         self.log.shared.own_files.set(&active, file.clone());
         self.log.sync_state.record_new_file();
+        self.log.shared.disk_reserve.size_limit().record_small_files();
         self.log.segments.push(active.clone());
         closed.age.record_close(self.state.progress.largest);
         closed.set_map(None);
@@ -404,14 +413,20 @@ impl<'a> Appender<'a> {
         disk.create(&path).map_err(Error::io("create", &path))
     }
 
+    /// Releases the space that the active segment has allocated ahead.
+    pub(super) fn trim_active(&mut self) -> Result<(), Error> {
+        let file = self.writable_file()?;
+        let writer = self.state.writer.as_mut().expect("it was created with the file");
+        writer.trim(&file).map_err(|source| self.io_error("trim", source))?;
+        self.state.active.record_trim();
+        Ok(())
+    }
+
     /// Trims the active segment and writes its index files. Appends can continue afterwards.
     pub(crate) fn close_active(&mut self) -> Result<(), Error> {
         let (disk, directory) = (&self.log.shared.disk, self.log.directory());
         let active = self.state.active.clone();
-        let file = self.writable_file()?;
-        let writer = self.state.writer.as_mut().expect("it was created with the file");
-        writer.trim(&file).map_err(|source| self.io_error("trim", source))?;
-        active.record_trim();
+        self.trim_active()?;
         if let Some(index) = active.index().write().as_mut() {
             index.push_time(active.base_offset, self.state.progress.largest);
             index.write(

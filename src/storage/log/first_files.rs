@@ -74,6 +74,7 @@ impl Appender<'_> {
         })?;
         self.set_file(file);
         log.sync_state.record_new_directory();
+        shared.disk_reserve.size_limit().record_small_files();
         log.has_files.store(true, Ordering::Release);
         Ok(())
     }

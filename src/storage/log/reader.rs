@@ -162,6 +162,17 @@ impl Log {
         })
     }
 
+    /// The first record with a timestamp of at least `at`, and the bytes from its batch to the log end.
+    ///
+    /// # Errors
+    /// The log is offline or cannot be read.
+    pub fn bytes_since(&self, at: TimestampMs) -> Result<Option<(FoundRecord, u64)>, LogReadError> {
+        let Some(first) = self.offset_for_timestamp(at, Bound::LogEnd)? else { return Ok(None) };
+        let positions = self.positions();
+        let below = self.bytes_below(first.offset.max(positions.log_start), &positions)?;
+        Ok(Some((first, positions.log_end.bytes.saturating_sub(below))))
+    }
+
     /// The first record with the largest timestamp in the log, if it lies below `bound` (KIP-734).
     ///
     /// # Errors

@@ -153,6 +153,26 @@ impl Log {
             && (bytes >= TRIMMED_BYTES_MIN || (bytes > 0 && self.shared.disk_reserve.has_shortage()))
     }
 
+    /// Frees the space that the active segment has allocated ahead, for `max_size`.
+    ///
+    /// # Errors
+    /// The log is offline, or its file cannot be cut.
+    pub fn release_preallocated(&self) -> Result<(), Error> {
+        let mut appender = self.lock();
+        self.check_online()?;
+        appender.trim_active()
+    }
+
+    /// The largest timestamp in the segments that begin below `end`; `None` if one has none, or cannot be read. Blocks on the disk.
+    pub fn largest_timestamp_below(&self, end: Offset) -> Option<TimestampMs> {
+        let segments = self.segments.load_full();
+        let mut below = segments.iter().take_while(|segment| segment.base_offset < end);
+        below.try_fold(TimestampMs(0), |largest, segment| {
+            let (own, _) = self.largest_known(segment).ok()?;
+            (own >= TimestampMs(0)).then(|| largest.max(own))
+        })
+    }
+
     /// Removes the segments below `end`, for `max_size`. Their files are due at once.
     ///
     /// # Errors

@@ -159,6 +159,7 @@ impl StoppedDirectory {
             registration::FILE_NAME,
             startup_reserve::FILE_NAME,
             crate::directory::applied::FILE_NAME,
+            crate::directory::size_record::FILE_NAME,
             directory::FILE_NAME,
         ] {
             checkpoint::remove(&self.disk, &self.path.join(ours))?;

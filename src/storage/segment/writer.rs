@@ -169,7 +169,8 @@ impl Writer {
             return Ok(());
         };
         if needed > allocated {
-            let ahead = allocated + allocated.clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
+            let chunk = allocated.clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
+            let ahead = allocated + chunk.min(self.shared.disk_reserve.size_limit().ahead_bytes_max(segment_bytes));
             let target = ahead.min(segment_bytes).max(needed);
             let grant = self.request(needed - allocated, target - allocated, now)?;
             let target = grant.map_or(target, |grant| allocated + grant.bytes);

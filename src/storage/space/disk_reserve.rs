@@ -7,7 +7,7 @@
 //!   [`LOOK_INTERVAL_MS`] while space is short;
 //! * the log has one line when a shortage begins, and one when it ends. It ends when the last refused append would fit, and at least
 //!   [`RESUME_BYTES_MIN`] are free, so that it does not begin and end with each record;
-//! * a shortage wakes retention. A directory that is refused records for its [`SizeLimit`] has one too.
+//! * a shortage wakes retention. A directory whose [`SizeLimit`] refuses all records has one too.
 //!
 //! Called under the append lock of a log. No other lock is taken under the one here.
 
@@ -77,7 +77,10 @@ impl DiskReserve {
 
     pub(crate) fn with_max_size(mut self, max_size: Option<MaxSize>) -> DiskReserve {
         self.size_limit = SizeLimit::new(max_size);
-        self.resolve_limit();
+        if self.size_limit.is_set() {
+            let total_bytes = self.space().map_or(0, |space| space.total_bytes);
+            self.size_limit.set_limit_bytes(self.size_limit.max_bytes(total_bytes).unwrap_or(u64::MAX));
+        }
         self
     }
 
@@ -85,18 +88,20 @@ impl DiskReserve {
         &self.size_limit
     }
 
-    /// Returns the directory and its limit, if it has one. Blocks on the disk.
-    pub(crate) fn begin_measurement(&self) -> Option<(&Path, u64)> {
-        self.resolve_limit();
-        let max_bytes = self.size_limit.max_bytes()?;
+    /// Returns the directory, its `max_size` and the size of its file system, if it has a limit. Blocks on the disk.
+    pub(crate) fn begin_measurement(&self) -> Option<(&Path, u64, u64)> {
+        if !self.size_limit.is_set() {
+            return None;
+        }
+        let total_bytes = self.space().map_or(0, |space| space.total_bytes);
+        let max_bytes = self.size_limit.max_bytes(total_bytes)?;
         self.size_limit.begin_measurement();
-        Some((&self.path, max_bytes))
+        Some((&self.path, max_bytes, total_bytes))
     }
 
-    fn resolve_limit(&self) {
-        if self.size_limit.is_set() {
-            self.size_limit.set_file_system(self.space().map_or(0, |space| space.total_bytes));
-        }
+    /// Asks the operating system for the free space beyond the reserve; `None` if it reports no sizes.
+    pub fn known_free_bytes(&self) -> Option<u64> {
+        self.space().filter(|space| space.total_bytes > 0).map(|space| self.beyond_reserve(space))
     }
 
     /// Grants as much space as there is, between `needed` and `wanted` bytes.
@@ -128,6 +133,7 @@ impl DiskReserve {
         }
         let bytes = wanted.min(known.free_bytes).max(needed);
         known.free_bytes = known.free_bytes.saturating_sub(bytes);
+        self.size_limit.record_free(known.free_bytes);
         Ok(Grant { bytes, ends_shortage: known.shortage.is_some() })
     }
 
@@ -172,7 +178,7 @@ impl DiskReserve {
         let shortage =
             Shortage { resume_bytes: needed.max(RESUME_BYTES_MIN), until: TimestampMs(now.0.saturating_add(pause_ms)) };
         // Retention has decided a refusal for the limit itself, and has logged the cause.
-        if known.shortage.replace(shortage).is_none() && !self.size_limit.is_refusing() {
+        if known.shortage.replace(shortage).is_none() && !self.size_limit.refuses_all() {
             self.size_limit.wake_retention();
             let (free_bytes, reserve_bytes) =
                 known.space.map_or((0, self.reserve_bytes), |space| (space.free_bytes, self.reserve_in(space)));
@@ -193,7 +199,7 @@ impl DiskReserve {
 
     /// What users' records may take.
     fn usable(&self, space: Option<Space>) -> Option<u64> {
-        if self.size_limit.is_refusing() { Some(0) } else { space.map(|space| self.beyond_reserve(space)) }
+        if self.size_limit.refuses_all() { Some(0) } else { space.map(|space| self.beyond_reserve(space)) }
     }
 
     fn reserve_in(&self, space: Space) -> u64 {
@@ -216,9 +222,9 @@ impl DiskReserve {
         space.free_bytes.saturating_sub(self.reserve_in(space))
     }
 
-    fn refusal(&self) -> io::Error {
+    pub(crate) fn refusal(&self) -> io::Error {
         let what = match self.reserve_bytes {
-            _ if self.size_limit.is_refusing() => "the data directory has reached its max_size",
+            _ if self.size_limit.refuses_producers() => "the data directory has reached its max_size",
             0 => "the disk is full",
             _ => "the disk is full except for its reserve",
         };

@@ -1,12 +1,12 @@
 //! The input of a diagnosis, and the requests that gather it.
 
-use crate::client::admin::{Admin, Group, GroupLag, partition_key};
+use crate::client::admin::{Admin, Group, GroupLag, PartitionLag, partition_key};
 use crate::client::security::Resource;
 use crate::client::{Destination, Isolation, OffsetSpec, Partition};
 use crate::types::{GroupKind, Offset};
 use kafka_protocol::messages::MetadataRequest;
-use klamm_services::applications::query::{GroupReport, Next, Query};
-use std::collections::{BTreeMap, HashMap};
+use klamm_services::applications::query::{GroupReport, Next, Query, shortened_topics};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// Whether the reader of a diagnosis may describe a resource.
 pub type IsVisible<'a> = &'a dyn Fn(Resource<'_>) -> bool;
@@ -19,6 +19,8 @@ pub struct Facts<'a> {
     pub report: GroupReport,
     /// The first offsets of partitions with a commit.
     pub starts: HashMap<Partition, i64>,
+    /// The topics that `max_size` has shortened, if the group has missed records.
+    pub shortened: BTreeSet<String>,
     /// By producer id.
     pub transactional_ids: HashMap<i64, String>,
     /// The number of partitions of each topic, if the group may read an empty one.
@@ -37,6 +39,7 @@ impl<'a> Facts<'a> {
             lag,
             report: GroupReport::default(),
             starts: HashMap::new(),
+            shortened: BTreeSet::new(),
             transactional_ids: HashMap::new(),
             topics: BTreeMap::new(),
             earlier_lag: None,
@@ -52,6 +55,9 @@ impl<'a> Facts<'a> {
         }
         facts.report = report(admin, group.id.as_str()).await.unwrap_or_default();
         facts.starts = facts.find_starts(admin).await;
+        if lag.partitions.iter().any(|lag| facts.missed(lag).is_some()) {
+            facts.shortened = shortened_topics(admin).await;
+        }
         if facts.report.stalls.iter().any(|stall| matches!(stall.next, Next::Transaction { .. })) {
             let mut open = admin.coordinated_transactions().await.found;
             open.retain(|one| is_visible(Resource::TransactionalId(one.id.as_str())));
@@ -63,6 +69,12 @@ impl<'a> Facts<'a> {
             facts.topics.retain(|topic, _| is_visible(Resource::Topic(topic)));
         }
         facts
+    }
+
+    /// The offsets between the commit and the start of a partition, if there are any.
+    pub(super) fn missed(&self, lag: &PartitionLag) -> Option<i64> {
+        let start = self.starts.get(&partition_key(&lag.partition))?;
+        Some(start - lag.committed?.0).filter(|missed| *missed > 0)
     }
 
     async fn find_starts(&self, admin: &Admin) -> HashMap<Partition, i64> {

@@ -31,8 +31,8 @@ pub fn diagnose(facts: &Facts<'_>) -> Vec<Remark> {
     let mut remarks = Vec::from_iter(causes.into_iter().flatten());
     let is_explained = remarks.iter().any(|remark| remark.weight != Weight::Hint);
     remarks.extend(case.state().or_else(|| case.trend().filter(|_| !is_explained)));
-    remarks
-        .extend([case.expired(), case.empty_topics(), case.first_commit(), case.idle_members()].into_iter().flatten());
+    remarks.extend(case.missed());
+    remarks.extend([case.empty_topics(), case.first_commit(), case.idle_members()].into_iter().flatten());
     remarks
 }
 
@@ -209,18 +209,29 @@ impl Case<'_> {
         Some(remark(Weight::Summary, fact, advice))
     }
 
-    fn expired(&self) -> Option<Remark> {
-        let lost = |lag: &PartitionLag| {
-            let start = self.facts.starts.get(&partition_key(&lag.partition))?;
-            Some(start - lag.committed?.0).filter(|lost| *lost > 0)
-        };
-        let first = self.facts.lag.partitions.iter().find(|lag| lost(lag).is_some())?;
-        let records: i64 = self.facts.lag.partitions.iter().filter_map(lost).sum();
-        let fact =
-            format!("has missed up to {} that expired unread, as in {}", counted(records, "record"), first.partition);
-        let advice = "Retention or a trim has deleted them before their commit. Consumers continue according to their \
-                      auto.offset.reset. Raise the topic's retention, or read sooner.";
-        Some(remark(Weight::Warning, fact, advice))
+    /// The records that were deleted before their commit, by their cause.
+    fn missed(&self) -> impl Iterator<Item = Remark> {
+        let Facts { lag, shortened, .. } = self.facts;
+        let (of_max_size, others): (Vec<_>, Vec<_>) = (lag.partitions.iter())
+            .filter_map(|lag| Some((lag, self.facts.missed(lag)?)))
+            .partition(|(lag, _)| shortened.contains(lag.partition.topic.as_str()));
+        let causes = [
+            (of_max_size, "were deleted", "max_size has shortened the topic.", "Raise max_size"),
+            (
+                others,
+                "expired",
+                "Retention, max_size or a trim has deleted them before their commit.",
+                "Keep records longer",
+            ),
+        ];
+        causes.into_iter().filter_map(|(partitions, verb, cause, remedy)| {
+            let records = counted(partitions.iter().map(|(_, missed)| missed).sum::<i64>(), "record");
+            let fact =
+                format!("has missed up to {records} that {verb} unread, as in {}", partitions.first()?.0.partition);
+            let advice =
+                format!("{cause} Consumers continue according to their auto.offset.reset. {remedy}, or read sooner.");
+            Some(remark(Weight::Warning, fact, advice))
+        })
     }
 
     fn empty_topics(&self) -> Option<Remark> {

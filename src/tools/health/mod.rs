@@ -5,6 +5,7 @@
 
 pub mod causes;
 mod data;
+mod limits;
 
 pub use data::{DamagedPartition, SET_ASIDE};
 
@@ -65,11 +66,15 @@ impl Examination {
     /// Adds the faults in the reports to the survey.
     pub fn new(mut survey: Survey, reports: BTreeMap<i32, Result<Findings, String>>) -> Examination {
         for (id, found) in reports.iter().filter_map(|(id, found)| Some((*id, found.as_ref().ok()?))) {
-            let is_full = found.refusing.iter().any(|(_, obstacle)| *obstacle == Obstacle::DiskFull);
+            let limit = found.room.filter(|room| room.is_max_size);
+            let is_full = found.refusing.iter().any(|(_, obstacle)| *obstacle == Obstacle::DiskFull)
+                || limit.is_some_and(|limit| limit.is_full);
             let is_at_max_size = found.list.iter().any(|finding| finding.kind == "max_size");
             let full = if is_at_max_size { BrokerFault::AtMaxSize } else { BrokerFault::DiskFull };
             let slow = found.slow_sync_ms.map(|time| BrokerFault::SlowDisk(Duration::from_millis(time)));
             let fault = survey.brokers.entry(id).or_default();
+            // Under `max_size`, little free space is normal.
+            fault.take_if(|fault| limit.is_some() && *fault == BrokerFault::DiskFull);
             *fault = fault.take().or(is_full.then_some(full)).or(slow);
             survey.failed_links.extend(found.unreachable.iter().map(|to| (id, *to)));
             // The broker's own metadata may be older than that of the survey.
@@ -90,6 +95,8 @@ impl Examination {
         });
         let mut others = self.data_findings();
         others.extend(self.broker_findings(&diagnosis, &others, here));
+        let of_limits = self.unequal_limits().into_iter().chain(self.shortened_topics());
+        others.extend(of_limits.map(|finding| Located { finding, partition: None }));
         Assessment { causes: causes.collect(), others, effects: self.effects(&diagnosis), diagnosis }
     }
 

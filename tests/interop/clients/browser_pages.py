@@ -75,6 +75,7 @@ PAGES: dict[str, str] = {
     "transactions": "/transactions",
     "clients": "/clients",
     "brokers": "/cluster",
+    "capacity": "/capacity",
     "events": "/events",
     "ACLs": "/acls",
     "users": "/users",

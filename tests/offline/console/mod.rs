@@ -6,7 +6,7 @@ mod events;
 pub mod findings;
 mod forms;
 mod guards;
-mod json;
+pub mod json;
 mod other_brokers;
 pub mod permissions;
 mod queries;

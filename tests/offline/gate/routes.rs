@@ -70,6 +70,7 @@ pub const CONSOLE: &[Route] = &[
     ("/clients", "GET /clients", Guarded),
     ("/client", "GET /client", Guarded),
     ("/cluster", "GET /cluster", Guarded),
+    ("/capacity", "GET /capacity", Guarded),
     ("/bucket", "GET /bucket", Guarded),
     ("/mirrors", "GET /mirrors", Guarded),
     ("/events", "GET /events", Guarded),

@@ -1,6 +1,8 @@
 //! `[storage] max_size` and `[node] max_memory`.
 
+mod capacity;
 mod generator;
+mod memory;
 
 use crate::support::batch::Batch;
 use crate::support::cluster::Node;
@@ -9,7 +11,7 @@ use crate::support::disk_usage::used_bytes;
 use crate::support::group_member::{GroupMember, HEARTBEAT};
 use crate::support::nodes::klamm;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, commit_request, new_group, produce, set};
+use crate::support::requests::{Topic, commit_request, new_group, produce, produce_request, set};
 use crate::support::tiered::{list_offset, with_backup};
 use crate::support::transactions::abort_commit_and_begin;
 use crate::support::wait_until;
@@ -21,6 +23,7 @@ const MAX_BYTES: u64 = 32 * MIB;
 const RECORD_BYTES: usize = 128 << 10;
 const EARLIEST: i64 = -2;
 const KAFKA_STORAGE_ERROR: i16 = 56;
+const YEAR_MS: &str = "31536000000";
 
 fn limited(node: Node) -> Node {
     node.env("KLAMM_STORAGE_MAX_SIZE", "32MiB").set(["offsets.topic.num.partitions=2"])
@@ -34,7 +37,7 @@ fn write(client: &mut Client, topic: &Topic, partitions: i32, mebibytes: u64) ->
 }
 
 #[test]
-fn a_flood_gives_up_its_own_oldest_records_and_alerts_for_a_group_that_has_not_read_them() {
+fn a_flood_gives_up_its_own_oldest_records_and_alerts_for_the_groups_that_have_not_read_them() {
     let broker = limited(Node::new(1)).with_console().start();
     let client = &mut broker.client();
     let [small, flood] = [1, 4].map(|partitions| Topic::create(client, partitions, &[]));
@@ -55,12 +58,76 @@ fn a_flood_gives_up_its_own_oldest_records_and_alerts_for_a_group_that_has_not_r
     let series = |name: &str| {
         Vec::from_iter(console.get("/metrics").1.lines().filter(|line| line.starts_with(name)).map(str::to_owned))
     };
-    let missed = format!("klamm_max_size_missed_records{{group=\"{active}\",topic=\"{flood}\"}} 1");
-    wait_until("the group with a member is reported", || series("klamm_max_size_missed_records") == [missed.clone()]);
+    let missed = |group: &str| format!("klamm_max_size_missed_records{{group=\"{group}\",topic=\"{flood}\"}} 1");
+    let both = [active, stopped.as_str()].map(missed);
+    wait_until("both groups are reported", || series("klamm_max_size_missed_records") == both);
     assert!(matches!(&series("klamm_max_size_reach_seconds")[..], [only] if only.contains(flood)));
     assert_eq!(broker.log().matches("shortened a topic for max_size").count(), 1);
     assert!(console.get(&format!("/topics/{flood}")).1.contains("max_size"));
     assert!(console.get("/").1.contains(&format!("before group {active} had read them")));
+}
+
+#[test]
+fn a_long_retention_gives_way_only_to_itself_and_the_loss_is_reported_also_after_a_restart() {
+    let mut broker = limited(Node::new(1)).start();
+    let client = &mut broker.client();
+    let (payments, logs) = (Topic::create(client, 1, &[("retention.ms", YEAR_MS)]), Topic::create(client, 1, &[]));
+    let nightly = new_group(client);
+    assert_eq!(client.call(&commit_request(&nightly, &payments, 0), 8).topics[0].partitions[0].error_code, 0);
+    assert_eq!([write(client, &payments, 1, 18), write(client, &logs, 1, 30)], [None; 2]);
+    wait_until("the directory fits", || used_bytes(&broker.data()) <= MAX_BYTES * 9 / 10);
+    assert_eq!(list_offset(client, &payments, 0, EARLIEST), Ok(0));
+    assert_eq!(write(client, &payments, 1, 15), None);
+    wait_until("the directory fits", || used_bytes(&broker.data()) <= MAX_BYTES * 9 / 10);
+    let logs_bytes = used_bytes(&broker.data().join(format!("{}-0", logs.name.as_str())));
+    assert!((MAX_BYTES / 20..MAX_BYTES / 9).contains(&logs_bytes), "the logs keep about a tenth: {logs_bytes}");
+
+    broker.stop();
+    broker.restart();
+    let (topic, group) = (payments.name.as_str(), nightly.as_str());
+    let expected = [
+        format!("max_size has shortened topic {topic}: it reaches back"),
+        format!("max_size has deleted records of {topic} before group {group} had read them"),
+    ];
+    wait_until("health has both findings", || {
+        let health = klamm(&["cluster", "health", "--brokers", broker.address()]);
+        health.succeeded && expected.iter().all(|sentence| health.errors.contains(sentence))
+    });
+    let described = klamm(&["group", "describe", group, "--brokers", broker.address()]).errors;
+    assert!(described.contains("max_size has shortened the topic") && !described.contains("etention"), "{described}");
+}
+
+#[test]
+fn an_open_transaction_makes_producers_wait_before_a_long_retention_gives_way() {
+    let broker = limited(Node::new(1)).set(["transaction.state.log.num.partitions=1"]).start();
+    let client = &mut broker.client();
+    let (payments, logs) = (Topic::create(client, 1, &[("retention.ms", YEAR_MS)]), Topic::create(client, 1, &[]));
+    assert_eq!(write(client, &payments, 1, 15), None);
+    let producer = abort_commit_and_begin(client, &logs);
+    assert_eq!(write(client, &logs, 1, 30), Some(KAFKA_STORAGE_ERROR));
+    let health = klamm(&["cluster", "health", "--brokers", broker.address()]).output;
+    assert!(health.contains(&format!("an open transaction in {}", logs.name.as_str())), "{health}");
+    assert!(!health.contains("delete records"), "{health}");
+    assert_eq!(client.call(&producer.end(true), 3).error_code, 0);
+    (0..20).for_each(|_| wait_until("records are accepted", || write(client, &logs, 1, 1).is_none()));
+    assert_eq!(list_offset(client, &payments, 0, EARLIEST), Ok(0));
+}
+
+#[test]
+fn each_of_many_partitions_keeps_its_newest_record() {
+    const PARTITIONS: i32 = 200;
+    let broker = limited(Node::new(1)).start();
+    let client = &mut broker.client();
+    let topic = Topic::create(client, PARTITIONS, &[]);
+    let all = Vec::from_iter((0..PARTITIONS).map(|partition| (partition, Batch::of(&[&"x".repeat(15_000)]).build())));
+    for round in 0..14 {
+        let written = client.call(&produce_request(9, &topic, &all), 9).responses.remove(0).partition_responses;
+        assert!(written.iter().all(|partition| partition.error_code == 0));
+        wait_until("the directory fits", || used_bytes(&broker.data()) <= MAX_BYTES * 91 / 100);
+        let latest = (0..PARTITIONS).map(|partition| list_offset(client, &topic, partition, EARLIEST).unwrap()).max();
+        assert!(latest <= Some((round - 1).max(0)), "after round {round}, a partition begins at {latest:?}");
+    }
+    assert!(list_offset(client, &topic, 0, EARLIEST).unwrap() > 0);
 }
 
 #[test]
@@ -134,22 +201,4 @@ fn a_trim_to_the_log_end_frees_the_active_segment_at_once() {
     let deleted = client.call(&DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(10_000), 2);
     assert_eq!(deleted.topics[0].partitions[0].error_code, 0);
     wait_until("the space is free", || used_bytes(&broker.data().join(format!("{}-0", topic.name.as_str()))) < MIB);
-}
-
-#[test]
-fn a_memory_limit_sizes_the_buffers_that_the_user_has_not_set_and_refuses_no_request() {
-    let settings = ["log.cleaner.dedupe.buffer.size=20000000", "message.max.bytes=20000000"];
-    let broker = Node::new(1).env("KLAMM_NODE_MAX_MEMORY", "32MiB").set(settings).start();
-    for expected in ["8 MiB for requests, 19 for the cleaner", "set socket.request.max.bytes=16777216"] {
-        assert!(broker.log().contains(expected), "{expected}: {}", broker.log());
-    }
-    let topic = Topic::create(&mut broker.client(), 1, &[]);
-    let (batch, address) = (Batch::of(&[&"x".repeat(10 << 20)]).build(), broker.address());
-    std::thread::scope(|scope| {
-        for _ in 0..3 {
-            scope.spawn(|| {
-                assert_eq!(produce(&mut Client::connect(address), 9, &topic, 0, batch.clone()).error_code, 0)
-            });
-        }
-    });
 }

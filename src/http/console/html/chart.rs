@@ -20,6 +20,7 @@ const SPANS: [(&str, &str, usize); 2] = [("", "15 minutes", 90), ("1h", "1 hour"
 pub(in crate::console) enum Unit {
     Records,
     RecordsPerSecond,
+    Bytes,
     BytesPerSecond,
     Milliseconds,
 }
@@ -29,6 +30,7 @@ impl Unit {
         match self {
             Unit::Records => rounded(value),
             Unit::RecordsPerSecond => rounded(value) + "/s",
+            Unit::Bytes => bytes(value as u64),
             Unit::BytesPerSecond => bytes(value as u64) + "/s",
             Unit::Milliseconds if value == 0.0 => "0 ms".into(),
             Unit::Milliseconds if value < 1.0 => format!("{value:.2} ms"),
@@ -40,14 +42,15 @@ impl Unit {
     pub(in crate::console) fn scale(self, peak: f64) -> f64 {
         let least = if self == Unit::Milliseconds { 0.02 } else { 2.0 };
         let peak = peak.max(least);
-        let unit = if self == Unit::BytesPerSecond { 1024_f64.powf(peak.log(1024.0).floor()) } else { 1.0 };
+        let is_binary = matches!(self, Unit::Bytes | Unit::BytesPerSecond);
+        let unit = if is_binary { 1024_f64.powf(peak.log(1024.0).floor()) } else { 1.0 };
         let power = 10_f64.powf((peak / unit).log10().floor());
         let top = [1.0, 2.0, 3.0, 4.0, 6.0, 8.0]
             .into_iter()
             .find(|step| step * power * unit >= peak && step * power != 3.0)
             .unwrap_or(10.0)
             * power;
-        if self == Unit::BytesPerSecond && top >= 1000.0 { 1024.0 * unit } else { top * unit }
+        if is_binary && top >= 1000.0 { 1024.0 * unit } else { top * unit }
     }
 }
 

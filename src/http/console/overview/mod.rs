@@ -109,7 +109,7 @@ fn load(request: &PageRequest, snapshot: &Snapshot, reports: &Reports) -> Load {
     };
     Load {
         connections: reports.all().map(|report| report.load.connections).sum(),
-        free_bytes: snapshot.space.map(|space| space.free_bytes),
+        free_bytes: snapshot.space.map(|space| request.services().partitions.within_limit(space).free_bytes),
         busy: request.running.history.lock().samples().back().map_or(0.0, |sample| sample.busy),
         charts: vec![
             sum("Records written", Unit::RecordsPerSecond, |load| &load.records),

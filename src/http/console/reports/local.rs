@@ -84,7 +84,7 @@ fn add_topics(report: &mut Report, running: &RunningBroker, query: &Query) {
     if let Some(topic) = named {
         let led = hosted.topic(topic.name.as_str()).into_iter().flat_map(|replicas| led(topic, replicas, node_id));
         let sizes = led.map(|(index, replica)| (index, replica.map(Partition::size_bytes))).collect();
-        let shortened = services.partitions.size_report().and_then(|size| size.shortened.get(&topic.name).copied());
+        let shortened = services.partitions.size_report().and_then(|size| size.shortened().get(&topic.name).copied());
         let reach_seconds = shortened.map(|shortened| shortened.reach(services.clock.now()).as_secs());
         let recent =
             services.broker.iter().flat_map(|broker| broker.producers.of_topic(topic.id, services.clock.now()));

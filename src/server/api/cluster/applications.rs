@@ -36,6 +36,12 @@ pub(super) async fn answer(services: &Services, call: &Call<'_>, query: Query) -
                 dead_letter_topics(&image).filter(|topic| call.allows(Operation::Describe, Resource::Topic(topic)));
             json::encode(&Vec::from_iter(topics))
         }
+        Query::ShortenedTopics => {
+            let topics = services.partitions.shortened_topics().into_iter().map(|(topic, _)| topic);
+            json::encode(&Vec::from_iter(
+                topics.filter(|one| call.allows(Operation::Describe, Resource::Topic(one.as_str()))),
+            ))
+        }
         Query::Clients => {
             let mut origins = origins(&services.clients.all());
             for software in origins.iter_mut().filter_map(|(origin, _)| origin.software.as_mut()) {

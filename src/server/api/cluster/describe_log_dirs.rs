@@ -4,7 +4,7 @@
 //! include preallocated space.
 //!
 //! Versions:
-//! * 4: total and usable space of the file system (KIP-827)
+//! * 4: total and usable space of the file system (KIP-827), or what `max_size` allows of it
 //! * 5: whether the directory is cordoned; it never is
 //!
 //! A partition whose log is offline is left out as well: `kafka-reassign-partitions` takes a missing partition for an offline log. In
@@ -44,7 +44,7 @@ pub(crate) async fn handle(
     }
     let path = services.data_directory();
     let directory = DescribeLogDirsResult::default().with_log_dir(StrBytes::from_string(path.display().to_string()));
-    let directory = match services.partitions.space() {
+    let directory = match services.partitions.space().map(|space| services.partitions.within_limit(space)) {
         Ok(space) => directory
             .with_total_bytes(i64::try_from(space.total_bytes).unwrap_or(i64::MAX))
             .with_usable_bytes(i64::try_from(space.free_bytes).unwrap_or(i64::MAX))

@@ -147,7 +147,10 @@ impl Fetcher {
                 self.delayed.insert(key(partition), Instant::now() + FIRST_RETRY_PAUSE);
             }
             None => match fetched.records().branch(&fetched.from) {
-                Branch::Leaders => self.sort_records(fetched, work),
+                Branch::Leaders => {
+                    partition.follow_stable_end(Offset(found.last_stable_offset));
+                    self.sort_records(fetched, work);
+                }
                 Branch::Uncertain => work.uncertain.push(fetched),
                 Branch::Later => self.stall(partition, Cause::LaterBatch),
             },

@@ -215,10 +215,12 @@ impl Journal {
         if bytes < bytes_min {
             return Ok(());
         }
+        let grown_bytes = bytes - idle.spare.as_ref().map_or(0, |spare| spare.length);
         if let Some(smaller) = idle.spare.take() {
             file::remove(&self.shared.disk, slice::from_ref(&smaller.path))?;
         }
         idle.spare = Some(JournalFile::create(&self.shared.disk, &self.state.directory, &self.state.numbers, bytes)?);
+        self.shared.disk_reserve.size_limit().record_growth(grown_bytes);
         Ok(())
     }
 
