@@ -23,9 +23,12 @@ pub mod health;
 pub mod latest;
 pub mod placement;
 pub mod primitive;
+#[cfg(feature = "schemas")]
 pub mod redrive;
 #[cfg(feature = "schemas")]
 pub mod schema;
+#[cfg(feature = "schemas")]
+pub mod write;
 
 use klamm_base::{record, runtime, types};
 use klamm_client as client;

@@ -135,8 +135,13 @@ impl EncodingOptions {
 }
 
 impl Encoders {
-    pub(crate) fn encodes(&self, part: Part) -> bool {
-        self.by_part[part as usize].is_some()
+    /// Whether values have a schema for which a JSON array is not a value, so that an array in the input is a list of values.
+    pub(crate) fn refuses_arrays(&self) -> bool {
+        self.expects_json()
+            && self.by_part[1].as_ref().is_some_and(|encoder| match encoder {
+                Encoder::Registered(encoder) => !encoder.takes_an_array(),
+                Encoder::File(file) => file.encode(b"[]").is_err(),
+            })
     }
 
     /// Whether values must be JSON.
@@ -177,9 +182,9 @@ impl Encoders {
     }
 
     /// Checks that no header names a schema for a field that gets an id in front. Readers would take that id for data.
-    pub(crate) fn check_headers(&self, headers: &[(&str, Option<&[u8]>)]) -> Result<(), Failure> {
+    pub(crate) fn check_headers(&self, headers: &[(&[u8], Option<&[u8]>)]) -> Result<(), Failure> {
         for (encoder, part) in self.by_part.iter().zip([Part::Key, Part::Value]) {
-            if encoder.is_some() && headers.iter().any(|(name, _)| *name == part.header()) {
+            if encoder.is_some() && headers.iter().any(|(name, _)| *name == part.header().as_bytes()) {
                 let header = part.header();
                 return Err(usage(format!(
                     "the header {header} names a schema: remove it, or copy the bytes with `klamm consume --raw`"

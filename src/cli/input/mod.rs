@@ -8,4 +8,5 @@ pub(super) mod password_input;
 pub(super) mod position;
 pub(super) mod previewed;
 pub(super) mod subscription;
+pub(super) mod target;
 pub(super) mod timestamps;

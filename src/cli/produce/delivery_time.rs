@@ -1,9 +1,6 @@
 //! `klamm produce --deliver-at`: the header with which share groups delay a record.
 
-use crate::client::Cluster;
 use crate::input::position;
-use crate::settings;
-use crate::types::text::compact_duration;
 use crate::types::{TimestampMs, moment, parse_duration};
 use clap::Args;
 use klamm_config::Unit;
@@ -59,19 +56,10 @@ impl DeliveryOptions {
         Some((&self.deliver_header, self.deliver_at?.milliseconds(position::now()).to_string()))
     }
 
-    /// Warns if the topic deletes records before they are due.
-    pub(super) async fn check_retention(&self, cluster: &mut Cluster, topic: &str) {
+    /// The time until a record that is written now is due.
+    pub(super) fn delay(&self) -> Duration {
         let now = position::now();
-        let Some(delay) = self.deliver_at.and_then(|time| u64::try_from(time.milliseconds(now) - now).ok()) else {
-            return;
-        };
-        if let Some(kept) =
-            settings::retention(cluster, topic).await.filter(|kept| *kept < Duration::from_millis(delay))
-        {
-            eprintln!(
-                "klamm: topic {topic} keeps records for {}, so it can delete these before they are due",
-                compact_duration(kept)
-            );
-        }
+        let delay_ms = self.deliver_at.and_then(|time| u64::try_from(time.milliseconds(now) - now).ok());
+        Duration::from_millis(delay_ms.unwrap_or(0))
     }
 }

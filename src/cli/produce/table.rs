@@ -4,17 +4,19 @@
 //! * a cell stays text, unless a schema or `--numbers` gives its column a type;
 //! * a row that does not fit the header is an error.
 
-use super::quotes::{StrayQuote, StrictQuotes};
+use super::quotes::{Recorder, has_stray_quote};
+use super::table_error::{TableError, not_text};
+use super::title::read_start;
 use crate::input::encoding::Encoders;
+use crate::printable;
 use crate::tools::schema::{ColumnType, Json};
-use crate::types::encoding::{NotText, TextReader};
+use crate::types::encoding::TextReader;
 use clap::Args;
 use csv::{ReaderBuilder, StringRecord};
-use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::io::{BufReader, Cursor, Read};
 use tokio::sync::mpsc;
 
 const CSV: &str = "CSV";
-const SEPARATORS: [u8; 4] = *b",;\t|";
 const ROWS_BUFFERED_MAX: usize = 1024;
 const TEXT: ColumnType = ColumnType { is_text: true, is_decimal: false, is_nullable: false };
 const NUMBER: ColumnType = ColumnType { is_text: false, is_decimal: false, is_nullable: true };
@@ -36,45 +38,13 @@ pub(super) struct TableOptions {
     separator: Option<u8>,
 }
 
-/// Why a table could not be read. Rows count from 1, without empty lines.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum TableError {
-    #[error(transparent)]
-    Read(#[from] io::Error),
-    #[error(transparent)]
-    NotText(NotText),
-    #[error("row {0}: {1}")]
-    Encoding(u64, NotText),
-    #[error(
-        "row {0} has a quote that does not end with its cell: close it, and write each quote inside the cell twice"
-    )]
-    OpenQuote(u64),
-    #[error("the first row has no clear separator: remove any title above the header, or add --separator")]
-    Separator,
-    #[error("the header has the column '{0}' twice: rename one")]
-    Duplicate(String),
-    #[error("there is no column '{0}': the first row must be the header, and has '{1}'")]
-    UnknownColumn(String, String),
-    #[error("row {0} has only {1} of {2} cells")]
-    MissingCells(u64, usize, usize),
-    #[error(
-        "row {0}: column {1} has no name: the first row must be the header, and a cell with a separator needs quotes"
-    )]
-    Unnamed(u64, usize),
-    #[error("the first column has no name: name it in the header, or save the table without its index")]
-    UnnamedFirst,
-    #[error("row {0}: '{2}' in column '{1}' is not a number: write it like 1234.5")]
-    NotNumber(u64, String, String),
-    #[error(
-        "row {0}: the point in '{1}' may separate thousands: remove it, or add --separator ';' if it is a decimal point"
-    )]
-    Ambiguous(u64, String),
-}
-
 /// A row that is not empty.
 pub(super) struct Row {
     pub(super) number: u64,
+    /// The row as it is in the input.
+    pub(super) text: Vec<u8>,
     cells: StringRecord,
+    has_stray_quote: bool,
     /// Whether semicolons were detected, which spreadsheets use in countries with a decimal comma.
     may_group_with_points: bool,
 }
@@ -95,9 +65,9 @@ impl TableOptions {
     /// Reads rows on a thread that ends with the process, because reading can block for hours.
     pub(super) fn read(&self, source: Box<dyn Read + Send>) -> mpsc::Receiver<Result<Row, TableError>> {
         let (sender, rows) = mpsc::channel(ROWS_BUFFERED_MAX);
-        let separator = self.separator;
+        let options = self.clone();
         std::thread::spawn(move || {
-            if let Err(error) = read_rows(source, separator, &sender) {
+            if let Err(error) = read_rows(source, &options, &sender) {
                 let _ = sender.blocking_send(Err(error));
             }
         });
@@ -105,6 +75,7 @@ impl TableOptions {
     }
 
     pub(super) fn header(&self, row: &Row, encoders: &Encoders) -> Result<Header, TableError> {
+        row.check_quotes()?;
         let mut names: Vec<&str> = row.cells.iter().map(str::trim).collect();
         while names.pop_if(|name| name.is_empty()).is_some() {}
         let find = |wanted: &String| {
@@ -126,6 +97,12 @@ impl TableOptions {
     }
 }
 
+impl Row {
+    fn check_quotes(&self) -> Result<(), TableError> {
+        if self.has_stray_quote { Err(TableError::OpenQuote(self.number)) } else { Ok(()) }
+    }
+}
+
 impl Header {
     /// The cell in the key's column, unless it is empty.
     pub(super) fn key<'a>(&self, row: &'a Row) -> Option<&'a str> {
@@ -134,6 +111,7 @@ impl Header {
 
     /// The row as the fields of a JSON object.
     pub(super) fn fields(&self, row: &Row) -> Result<Vec<(String, Json)>, TableError> {
+        row.check_quotes()?;
         if row.cells.len() < self.columns.len() {
             return Err(TableError::MissingCells(row.number, row.cells.len(), self.columns.len()));
         }
@@ -169,82 +147,46 @@ fn parse_separator(text: &str) -> Result<u8, &'static str> {
 
 fn read_rows(
     source: impl Read,
-    chosen: Option<u8>,
+    options: &TableOptions,
     rows: &mpsc::Sender<Result<Row, TableError>>,
 ) -> Result<(), TableError> {
     let mut source = BufReader::new(TextReader::new(BufReader::new(source)));
-    let mut start = read_first_line(&mut source)?;
-    let mut separator = chosen;
-    // Excel's way to declare the separator.
-    if let [b's', b'e', b'p', b'=', declared, b'\r' | b'\n', ..] = start[..] {
-        separator.get_or_insert(declared);
-        start.drain(.."sep=;".len());
-    } else if chosen.is_none() {
-        separator = detect_separator(&start)?;
-    }
+    let columns: Vec<String> = options.key_column.iter().chain(&options.numbers).cloned().collect();
+    let start = read_start(&mut source, options.separator, &columns)?;
+    let separator = start.separator;
     let delimiter = separator.unwrap_or(b',');
-    let input = StrictQuotes::new(Cursor::new(start).chain(source), delimiter);
-    let reader = ReaderBuilder::new().delimiter(delimiter).has_headers(false).flexible(true).from_reader(input);
-    for (number, cells) in (1..).zip(reader.into_records()) {
-        let cells = cells.map_err(|error| match error.kind() {
-            csv::ErrorKind::Io(cause) if cause.get_ref().is_some_and(|cause| cause.is::<StrayQuote>()) => {
-                separator.map_or(TableError::Separator, |_| TableError::OpenQuote(number))
-            }
-            csv::ErrorKind::Io(cause) => match not_text(cause) {
-                Some(cause) => TableError::Encoding(number, cause),
-                None => TableError::Read(error.into()),
-            },
-            _ => TableError::Read(error.into()),
-        })?;
-        let text = cells.as_slice();
-        if text.trim().is_empty() {
+    let may_group_with_points = options.separator.is_none() && separator == Some(b';');
+    let input = Recorder::new(Cursor::new(start.bytes).chain(source));
+    let mut reader = ReaderBuilder::new().delimiter(delimiter).has_headers(false).flexible(true).from_reader(input);
+    let header_number = start.rows_above + 1;
+    let mut cells = StringRecord::new();
+    for number in header_number.. {
+        if !reader.read_record(&mut cells).map_err(|error| read_error(error, number))? {
+            break;
+        }
+        let end = reader.position().byte();
+        let text = reader.get_mut().take_row(end);
+        let has_stray_quote = has_stray_quote(&text, delimiter);
+        if !has_stray_quote && cells.as_slice().trim().is_empty() {
             continue;
         }
-        if separator.is_none() && text.contains([';', '\t', '|']) {
+        if separator.is_none() && (has_stray_quote || cells.as_slice().contains([';', '\t', '|'])) {
             return Err(TableError::Separator);
         }
-        let may_group_with_points = chosen.is_none() && separator == Some(b';');
-        if rows.blocking_send(Ok(Row { number, cells, may_group_with_points })).is_err() {
+        if start.has_title && number == header_number {
+            eprintln!("klamm: skipped the title above the header '{}'", printable(String::from_utf8_lossy(&text)));
+        }
+        let row = Row { number, text, cells: cells.clone(), has_stray_quote, may_group_with_points };
+        if rows.blocking_send(Ok(row)).is_err() {
             break;
         }
     }
     Ok(())
 }
 
-fn not_text(error: &io::Error) -> Option<NotText> {
-    error.get_ref()?.downcast_ref().copied()
-}
-
-/// The first line that is not blank.
-fn read_first_line(source: &mut impl BufRead) -> Result<Vec<u8>, TableError> {
-    loop {
-        let mut line = Vec::new();
-        // Malformed text fails again when the rows are read, and then has the number of its row.
-        if let Err(error) = source.read_until(b'\n', &mut line)
-            && not_text(&error).is_none()
-        {
-            return Err(error.into());
-        }
-        if line.contains(&0) {
-            return Err(TableError::NotText(NotText::Zeros));
-        }
-        if line.is_empty() || !line.trim_ascii().is_empty() {
-            return Ok(line);
-        }
-    }
-}
-
-/// The separator that splits the header into the most columns; `None` if it has a single one.
-fn detect_separator(header: &[u8]) -> Result<Option<u8>, TableError> {
-    let unquoted = header.split(|byte| *byte == b'"').step_by(2).flatten().take_while(|byte| **byte != b'\r');
-    let mut counts =
-        SEPARATORS.map(|separator| (unquoted.clone().filter(|byte| **byte == separator).count(), separator));
-    counts.sort_unstable();
-    match counts {
-        [.., (0, _)] => Ok(None),
-        [.., (second, _), (most, _)] if second == most => Err(TableError::Separator),
-        [.., (_, separator)] => Ok(Some(separator)),
-    }
+fn read_error(error: csv::Error, row: u64) -> TableError {
+    let cause = if let csv::ErrorKind::Io(cause) = error.kind() { not_text(cause) } else { None };
+    cause.map_or_else(|| TableError::Read(error.into()), |cause| TableError::Encoding(row, cause))
 }
 
 /// Whether a number has the form `1.234`.

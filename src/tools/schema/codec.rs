@@ -21,6 +21,8 @@ pub struct Encoder {
     schema: Schema,
     /// The Protobuf message for JSON that names none of this schema.
     message: Option<String>,
+    /// Whether a JSON Schema says that its values are objects.
+    declares_objects: bool,
 }
 
 impl Schema {
@@ -85,7 +87,9 @@ impl Encoder {
         } else if message.is_some() {
             return Err(unusable(format!("it is {}, and only Protobuf schemas have messages", source.format)));
         }
-        Ok(Encoder { id, schema, message: message.map(str::to_owned) })
+        let declares_objects = source.format == Format::Json
+            && Json::field_text(source.text.as_bytes(), "type").is_some_and(|kind| kind == b"\"object\"");
+        Ok(Encoder { id, schema, message: message.map(str::to_owned), declares_objects })
     }
 
     /// The id that it writes.
@@ -96,6 +100,11 @@ impl Encoder {
     /// Whether the JSON is a single string, as for the Avro schema `"string"` of most keys.
     pub fn takes_a_string(&self) -> bool {
         matches!(&self.schema, Schema::Avro(schema) if schema.is_string())
+    }
+
+    /// Whether the JSON can be an array.
+    pub fn takes_an_array(&self) -> bool {
+        !self.declares_objects && self.encode(b"[]").is_ok()
     }
 
     /// The type of a field at the top of the schema. `None` if there is no such field, and for a JSON Schema.

@@ -1,18 +1,30 @@
-//! Questions about subjects, for hints and links. A registry that fails has no answer, and causes no error.
+//! Questions about subjects, for checks before a write, and for hints and links.
 
-use super::{Registry, Tag, path_segment};
+use super::{Error, Format, Registry, Tag, path_segment};
 use serde_json::Value;
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
 /// Records without a schema do not need the registry, so they must not wait long for it.
 const PATIENCE: Duration = Duration::from_secs(2);
+/// The error codes for a missing route, subject and version.
+const NOT_FOUND: [u64; 3] = [404, 40401, 40402];
 
 impl Registry {
-    /// Whether the subject has a version that is not deleted.
-    pub fn has_subject(&self, subject: &str) -> bool {
-        let versions = self.call("GET", &format!("/subjects/{}/versions", path_segment(subject)), "");
-        versions.is_ok_and(|versions| versions.get(0).is_some())
+    /// The language of a subject's latest version; `None` if it has no version that is not deleted.
+    ///
+    /// # Errors
+    /// The registry is unavailable, or refuses the question.
+    pub fn subject_format(&self, subject: &str) -> Result<Option<Format>, Error> {
+        let latest = match self.call("GET", &format!("/subjects/{}/versions/latest", path_segment(subject)), "") {
+            Err(Error::Refused(code, _)) if NOT_FOUND.contains(&code) => return Ok(None),
+            latest => latest?,
+        };
+        Ok(latest["schema"].is_string().then(|| match latest["schemaType"].as_str() {
+            Some("AVRO") | None => Format::Avro,
+            Some("PROTOBUF") => Format::Protobuf,
+            Some(_) => Format::Json,
+        }))
     }
 
     /// A subject that has this schema, if possible the `usual` one, and the number of that version.

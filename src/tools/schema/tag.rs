@@ -18,6 +18,14 @@ pub enum Part {
 }
 
 impl Part {
+    /// "key" or "value".
+    pub fn name(self) -> &'static str {
+        match self {
+            Part::Key => "key",
+            Part::Value => "value",
+        }
+    }
+
     /// The header that can name its schema.
     pub fn header(self) -> &'static str {
         match self {
@@ -28,10 +36,7 @@ impl Part {
 
     /// The subject under which serializers register its schema by default.
     pub fn subject(self, topic: &str) -> String {
-        match self {
-            Part::Key => format!("{topic}-key"),
-            Part::Value => format!("{topic}-value"),
-        }
+        format!("{topic}-{}", self.name())
     }
 }
 

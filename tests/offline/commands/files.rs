@@ -56,7 +56,7 @@ fn csv_that_could_be_misread_is_refused_with_the_cause() {
         (b"a;b\n1;2.500\n", "--schema-file price.avsc", "thousands"),
         (b"a,b\n1\n", "", "row 2 has only 1 of 2"),
         (b"a,b\n1,2,50\n", "", "row 2: column 3 has no name"),
-        (b"Orders\na;b\n1;2\n", "", "title"),
+        (b"Orders\na;b\nx;y\n", "", "title"),
         (b"a,a\n1,2\n", "", "'a' twice"),
         (b"a;b\n1;2,50\n", "--numbers b", "'2,50' in column 'b'"),
         (b"a;b\n1;2.500\n", "--numbers b", "thousands"),

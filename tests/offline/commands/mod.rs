@@ -20,3 +20,4 @@ mod streams_groups;
 mod tokens;
 mod transactions;
 mod unreachable;
+mod writing;

@@ -17,7 +17,8 @@ fn delivery_times_go_into_a_header() {
     let shell = Shell::new(broker.address());
     shell.output("klamm topic create a retention.ms=1d; echo 1 | klamm produce a --deliver-at 2001-09-09T01:46:40 --deliver-header due -H due=x");
     assert_eq!(shell.output("klamm consume a -e -f %h"), "due=1000000000000");
-    assert!(shell.run("echo 2 | klamm produce a --deliver-at +2d").errors.contains("keeps records for 1d"));
+    shell.fails("echo 2 | klamm produce a --deliver-at +2d", 2, "keeps records for 1d");
+    assert_eq!(shell.output("echo 3 | klamm produce a --deliver-at +2d --force; klamm consume a -e -f %s"), "13");
     shell.fails("klamm produce a --deliver-at +5M", 2, "M is ambiguous");
     for wrong in ["+600", "1800000000", "soon"] {
         shell.fails(&format!("klamm produce a --deliver-at {wrong}"), 2, "a delay such as +10min");

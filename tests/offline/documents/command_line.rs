@@ -164,6 +164,10 @@ write the cell as JSON.
 
 The input is UTF-8, or UTF-16 with a byte order mark. Empty rows are skipped, and text is not trimmed. At an invalid row, such as one
 with too few cells or a decimal comma in a numeric column, the command writes the preceding rows, names the cause, and exits with 2.
+With `--rejects FILE`, it continues, and exits with 1.
+
+The command skips a title above the header, and says so. It needs a sign that the lines are a title, such as an empty row below them, or
+numbers below the header. Otherwise the first row is the header.
 
 ## Schemas: Avro, Protobuf, JSON Schema
 

@@ -123,7 +123,7 @@ fn protobuf_imports_in_files_are_registered_with_their_schema_but_never_by_a_che
 }
 
 #[test]
-fn produce_and_the_form_warn_about_plain_text_for_a_topic_with_a_subject_and_pages_mark_it() {
+fn produce_and_the_form_refuse_plain_text_for_a_topic_with_a_subject_and_pages_mark_it() {
     let (broker, registry, shell) = start(Node::new(1).with_console().env("KLAMM_ADMIN_WRITE", "true"));
     registry.register("orders-value", order(""));
     shell.output("klamm topic create orders -p 1; klamm topic create notes -p 1");
@@ -133,7 +133,8 @@ fn produce_and_the_form_warn_about_plain_text_for_a_topic_with_a_subject_and_pag
         warnings("klamm consume orders -e -J --raw | klamm produce orders -J; echo | klamm produce orders -Z"),
         0
     );
-    assert_eq!(warnings("seq 2 | klamm produce orders"), 1);
+    shell.fails("seq 2 | klamm produce orders", 2, "has the subject orders-value");
+    shell.output("seq 2 | klamm produce orders --force");
     assert_eq!(shell.run("seq 2 | klamm produce notes").errors, "");
 
     let console = Console::of(&broker);

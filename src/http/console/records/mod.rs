@@ -20,6 +20,7 @@ mod running_page;
 mod search;
 mod searches;
 mod send;
+mod send_checks;
 mod single;
 mod stream;
 mod subjects;

@@ -3,6 +3,7 @@
 use super::presenter::Presenter;
 use super::read::{find_partition, with_record};
 use super::record::RecordContent;
+use super::send_checks::{FORCE, ORIGIN, PLAIN, admit, origin, place};
 use super::subjects::{Subjects, registry_of};
 use crate::client::ProduceError;
 use crate::config::LogConfig;
@@ -17,9 +18,9 @@ use crate::console::request::PageRequest;
 use crate::console::submission::Submission;
 use crate::console::topics;
 use crate::error::HttpError;
-use crate::record::{BatchBuilder, partition_of};
+use crate::record::BatchBuilder;
 use crate::runtime::logging::info;
-use crate::security::Operation;
+use crate::security::{Operation, Resource};
 use crate::tools::schema::{self, Part, SchemaId, Selector, Tagged};
 use crate::types::{Offset, PartitionIndex, TimestampMs};
 use axum::extract::Path;
@@ -31,8 +32,6 @@ use serde::Serialize;
 
 /// Records larger than this cannot be edited in a form.
 const EDITED_BYTES_MAX: usize = 256 << 10;
-/// The checkbox that confirms a record without a schema.
-const PLAIN: &str = "plain";
 
 /// Appends one record at the leader of its partition, compressed if it fits only then. The viewer must have the permission. Blocks the calling thread.
 pub(super) fn append(
@@ -116,6 +115,12 @@ pub(super) struct Draft {
     schema: Option<u32>,
     /// The subject with which the value of a new record is encoded.
     subject: Option<String>,
+    /// The same for the key.
+    key_schema: Option<u32>,
+    key_subject: Option<String>,
+    /// See [`origin`]. Empty for a new record.
+    #[serde(skip)]
+    origin: String,
 }
 
 pub(super) fn build(request: &PageRequest, topic: &str) -> Result<Draft, HttpError> {
@@ -138,10 +143,12 @@ pub(super) fn build(request: &PageRequest, topic: &str) -> Result<Draft, HttpErr
         let sentence = "The form would change a header of this record, so it cannot be edited. Use “Copy to a topic”.";
         return Err(HttpError::invalid("offset", sentence));
     }
-    let decoded = decode(request, topic, &record);
-    if decoded.is_some() {
-        record.value = None;
-    }
+    let origin = original.map(|(partition, _)| origin(partition, record.key.as_deref())).unwrap_or_default();
+    let [key, value] = [Part::Key, Part::Value].map(|part| decode(request, topic, &record, part));
+    record.key.take_if(|_| key.is_some());
+    record.value.take_if(|_| value.is_some());
+    let subjects = Subjects::new(request, topic);
+    let subject = |part| original.is_none().then(|| subjects.of_topic(part)).flatten();
     let coding = Coding::for_record(&record);
     let header = |(name, value): &(Vec<u8>, Option<Vec<u8>>)| {
         format!("{}: {}\n", String::from_utf8_lossy(name), coding.encode(value.as_deref().unwrap_or_default()))
@@ -149,11 +156,14 @@ pub(super) fn build(request: &PageRequest, topic: &str) -> Result<Draft, HttpErr
     Ok(Draft {
         topic: topic.into(),
         coding,
-        key: record.key.as_deref().map(|key| coding.encode(key)),
         headers: record.headers.iter().map(header).collect(),
-        schema: decoded.as_ref().map(|(id, _)| id.0),
-        subject: original.is_none().then(|| Subjects::new(request, topic).of_topic(Part::Value)).flatten(),
-        value: decoded.map(|(_, json)| json).or_else(|| record.value.map(|value| coding.encode(&value))),
+        schema: value.as_ref().map(|(id, _)| id.0),
+        subject: subject(Part::Value),
+        key_schema: key.as_ref().map(|(id, _)| id.0),
+        key_subject: subject(Part::Key),
+        key: key.map(|(_, json)| json).or_else(|| record.key.as_deref().map(|key| coding.encode(key))),
+        value: value.map(|(_, json)| json).or_else(|| record.value.as_deref().map(|value| coding.encode(value))),
+        origin,
     })
 }
 
@@ -162,23 +172,24 @@ fn is_editable_name(name: &[u8]) -> bool {
     std::str::from_utf8(name).is_ok_and(|name| name.trim() == name && !name.contains([':', '\r', '\n', '\0']))
 }
 
-/// The schema of the value and the value as JSON, if the form can encode it again without a change.
-fn decode(request: &PageRequest, topic: &str, record: &RecordContent) -> Option<(SchemaId, String)> {
+/// The schema of the key or value and its JSON, if the form can encode it again without a change.
+fn decode(request: &PageRequest, topic: &str, record: &RecordContent, part: Part) -> Option<(SchemaId, String)> {
     let registry = registry_of(request);
     let registry = registry.as_deref()?.as_ref().ok()?;
-    let value = record.value.as_deref()?;
+    let value = if part == Part::Key { record.key.as_deref() } else { record.value.as_deref() }?;
     let id = schema::schema_id(value)?;
     let headers = record.headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
-    let tagged = Tagged::find(Part::Value, value, headers)?;
-    let decoded = registry.decode_tagged(&tagged, Some(Part::Value.subject(topic))).ok()?;
+    let tagged = Tagged::find(part, value, headers)?;
+    let decoded = registry.decode_tagged(&tagged, Some(part.subject(topic))).ok()?;
     let again = registry.encoder(&Selector::Id(id), None).ok()?.encode(decoded.json.as_bytes()).ok()?;
-    // The entries of Protobuf's maps have no order. Any other change adds, removes or replaces bytes.
+    // The entries of Protobuf's maps have no order, but a key with other bytes is another key. Any other change adds, removes or replaces bytes.
     let sorted = |bytes: &[u8]| {
         let mut bytes = bytes.to_vec();
         bytes.sort_unstable();
         bytes
     };
-    let is_reordered = decoded.format == schema::Format::Protobuf
+    let is_reordered = part == Part::Value
+        && decoded.format == schema::Format::Protobuf
         && again.get(..6) == value.get(..6)
         && sorted(&again) == sorted(value);
     (again == value || is_reordered).then_some((id, decoded.json))
@@ -192,11 +203,16 @@ impl Page for Draft {
     fn render(&self, request: &PageRequest) -> Html {
         let form = Form::new(request, "send");
         let tick = |is_ticked| if is_ticked { "1" } else { "" };
-        let schema = self.schema.map(|id| id.to_string()).or_else(|| self.subject.clone()).unwrap_or_default();
-        let asks_for_consent = request
-            .rejection
-            .as_deref()
-            .is_some_and(|rejected| rejected.error.field == Some(PLAIN) || rejected.fields.has(PLAIN));
+        let selector = |id: Option<u32>, subject: &Option<String>| {
+            id.map(|id| id.to_string()).or_else(|| subject.clone()).unwrap_or_default()
+        };
+        let schema = selector(self.schema, &self.subject);
+        let key_schema = selector(self.key_schema, &self.key_subject);
+        let asks_for = |checkbox: &str| {
+            let rejection = request.rejection.as_deref();
+            rejection.is_some_and(|rejected| rejected.error.field == Some(checkbox) || rejected.fields.has(checkbox))
+        };
+        let partition_hint = if self.origin.is_empty() { "chosen by key" } else { "as before, or by a new key" };
         let coding = if self.coding == Coding::Base64 { "base64" } else { "text" };
         form.post(&format!("topics/{}/send", self.topic), html! {
             (form.field("key", "Key").value(self.key.as_deref().unwrap_or_default()).hint("none").class("whole code").area(1))
@@ -204,12 +220,18 @@ impl Page for Draft {
             (form.field("value", "Value").value(self.value.as_deref().unwrap_or_default()).class("whole code").area(12))
             (form.field("no_value", "Send no value: a tombstone, which deletes the key").value(tick(self.value.is_none())).checkbox())
             (form.field("headers", "Headers, one NAME: VALUE per line").value(&self.headers).class("whole code").area(3))
-            (form.field("partition", "Partition").value(request.param("partition")).hint("chosen by key").text())
+            (form.field("partition", "Partition").hint(partition_hint).text())
+            (form.previewed(ORIGIN, &self.origin))
             (form.field("coding", "The fields contain").value(coding).select([("text", "text"), ("base64", "base64")]))
             @if registry_of(request).is_some() {
                 (form.field("schema", "Encode the JSON value with schema").value(&schema).hint("ID or subject").class("wide").text())
+                (form.field("key_schema", "Encode the JSON key with schema").value(&key_schema).hint("ID or subject").class("wide").text())
             }
-            @if asks_for_consent { (form.field(PLAIN, "Send without a schema").checkbox()) }
+            @if !request.allows(Operation::Read, Resource::Topic(&self.topic)) {
+                p.note.whole { "You may not read this topic's keys, so the form assumes the partitioner murmur2." }
+            }
+            @if asks_for(PLAIN) { (form.field(PLAIN, "Send without a schema").checkbox()) }
+            @if asks_for(FORCE) { (form.field(FORCE, "Send anyway").checkbox()) }
             button { "Send record" }
         })
     }
@@ -217,7 +239,8 @@ impl Page for Draft {
 
 fn parse(fields: &Fields) -> Result<RecordContent, HttpError> {
     let coding = if fields.get("coding") == "base64" { Coding::Base64 } else { Coding::Text };
-    let of_value = if fields.get("schema").trim().is_empty() { coding } else { Coding::Text };
+    let [of_key, of_value] = [Part::Key, Part::Value]
+        .map(|part| if fields.get(schema_field(part)).trim().is_empty() { coding } else { Coding::Text });
     let key = fields.get("key");
     let value = fields.get("value");
     let is_tombstone = fields.has("no_value");
@@ -235,36 +258,32 @@ fn parse(fields: &Fields) -> Result<RecordContent, HttpError> {
     };
     let headers = fields.get("headers").lines().filter(|line| !line.trim().is_empty()).map(header);
     Ok(RecordContent {
-        key: (!key.is_empty() || fields.has("empty_key")).then(|| coding.decode("key", key)).transpose()?,
+        key: (!key.is_empty() || fields.has("empty_key")).then(|| of_key.decode("key", key)).transpose()?,
         value: (!is_tombstone).then(|| of_value.decode("value", value)).transpose()?,
         headers: headers.collect::<Result<_, HttpError>>()?,
     })
 }
 
-/// Encodes JSON with the schema that has this id, or the latest one of this subject.
-fn encode(request: &PageRequest, schema: &str, json: &[u8]) -> Result<Vec<u8>, HttpError> {
-    let registry = registry_of(request);
-    let registry =
-        registry.as_deref().ok_or_else(|| HttpError::invalid("schema", "Set schema_registry under [admin] first."))?;
-    let selector = schema.parse().map_or_else(|_| Selector::Subject(schema.into()), |id| Selector::Id(SchemaId(id)));
-    let encoder = registry.as_ref().map_err(Clone::clone).and_then(|registry| registry.encoder(&selector, None));
-    let failed = |field| move |error| HttpError::invalid(field, format!("Could not encode the value: {error}."));
-    encoder.map_err(failed("schema"))?.encode(json).map_err(failed("value"))
+fn schema_field(part: Part) -> &'static str {
+    if part == Part::Key { "key_schema" } else { "schema" }
 }
 
-/// Consumers that expect a schema fail at a record without one.
-fn check_subjects(subjects: &Subjects, record: &RecordContent) -> Result<(), HttpError> {
-    for (part, name, bytes) in [(Part::Value, "value", &record.value), (Part::Key, "key", &record.key)] {
-        let headers = record.headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
-        if let Some(subject) = subjects.ignored_by(part, bytes.as_deref(), headers) {
-            let sentence = format!(
-                "This topic has the subject {subject}, so its consumers may fail at a {name} without a schema. Encode the \
-                 {name}, or tick “Send without a schema”."
-            );
-            return Err(HttpError::invalid(PLAIN, sentence));
-        }
-    }
-    Ok(())
+/// Encodes JSON with the schema that has this id, or the latest one of this subject.
+fn encode(request: &PageRequest, part: Part, schema: &str, json: &[u8]) -> Result<Vec<u8>, HttpError> {
+    let registry = registry_of(request);
+    let missing = || HttpError::invalid(schema_field(part), "Set schema_registry under [admin] first.");
+    let registry = registry.as_deref().ok_or_else(missing)?;
+    let selector = schema.parse().map_or_else(|_| Selector::Subject(schema.into()), |id| Selector::Id(SchemaId(id)));
+    let encoder = registry.as_ref().map_err(Clone::clone).and_then(|registry| registry.encoder(&selector, None));
+    let failed =
+        |field| move |error| HttpError::invalid(field, format!("Could not encode the {}: {error}.", part.name()));
+    let encoder = encoder.map_err(failed(schema_field(part)))?;
+    // For a schema of a single string, which most keys have, the quotes are optional.
+    let quoted = || serde_json::Value::from(String::from_utf8_lossy(json)).to_string();
+    let encoded = encoder.encode(json);
+    let encoded =
+        if encoded.is_err() && encoder.takes_a_string() { encoder.encode(quoted().as_bytes()) } else { encoded };
+    encoded.map_err(failed(part.name()))
 }
 
 pub(super) async fn send(Path(topic): Path<String>, submission: Submission) -> Response {
@@ -278,23 +297,18 @@ fn try_send(submission: &Submission, topic: &str) -> Result<String, HttpError> {
     let request = &submission.request;
     let partitions = topics::find(request, topic, Operation::Write)?.partitions.len();
     let mut record = parse(&submission.fields)?;
-    if let Some(value) = record.value.as_mut().filter(|_| !submission.text("schema").is_empty()) {
-        *value = encode(request, submission.text("schema"), value)?;
+    for (part, bytes) in [(Part::Key, &mut record.key), (Part::Value, &mut record.value)] {
+        let schema = submission.text(schema_field(part));
+        if let Some(bytes) = bytes.as_mut().filter(|_| !schema.is_empty()) {
+            *bytes = encode(request, part, schema, bytes)?;
+        }
     }
-    if !submission.fields.has(PLAIN) {
-        check_subjects(&Subjects::new(request, topic), &record)?;
-    }
+    let partition = admit(submission, topic, &record, place(submission, record.key.as_deref(), partitions)?)?;
     let is_led = |index: &PartitionIndex| {
         request.services().partitions.find(topic, *index).is_ok_and(|found| found.role().is_elected())
     };
-    let partition = match (submission.number::<i32>("partition", "the partition")?, &record.key) {
-        (Some(index), _) if usize::try_from(index).is_ok_and(|index| index < partitions) => PartitionIndex(index),
-        (Some(_), _) => {
-            return Err(HttpError::invalid("partition", format!("Enter a partition from 0 to {}.", partitions - 1)));
-        }
-        (None, Some(key)) => partition_of(key, partitions),
-        (None, None) => (0..).take(partitions).map(PartitionIndex).find(is_led).unwrap_or(PartitionIndex(0)),
-    };
+    let any_led = || (0..).take(partitions).map(PartitionIndex).find(is_led).unwrap_or(PartitionIndex(0));
+    let partition = partition.map_or_else(any_led, PartitionIndex);
     let offset = append(request, topic, &record, partition, request.now())
         .map_err(|error| HttpError::conflict(format!("Could not send the record: {}.", error.trim_end_matches('.'))))?;
     info!(topic, %partition, %offset, user = request.viewer.user(), "record sent from the console");

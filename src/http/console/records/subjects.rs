@@ -3,7 +3,8 @@
 use crate::console::address::Address;
 use crate::console::request::PageRequest;
 use crate::registry::InProcess;
-use crate::tools::schema::{self, Part, Registry, Tag, Tagged, ask_briefly};
+use crate::tools::schema::{self, Format, Part, Registry, Tag, Tagged, ask_briefly};
+use crate::tools::write::SubjectLookup;
 use maud::{Html, html};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -39,7 +40,7 @@ impl Subjects {
     pub(super) fn of_topic(&self, part: Part) -> Option<String> {
         let ask = || {
             let (registry, subject) = (self.registry.clone()?, part.subject(&self.topic));
-            ask_briefly(move || registry.as_ref().as_ref().is_ok_and(|registry| registry.has_subject(&subject)))
+            ask_briefly(move || format_of(&registry, &subject).is_ok_and(|format| format.is_some()))
         };
         self.exists[part as usize].get_or_init(|| ask() == Some(true)).then(|| part.subject(&self.topic))
     }
@@ -73,6 +74,16 @@ impl SubjectVersion {
         let address = Address::new("schemas").with("subject", &self.subject).with("version", &self.version.to_string());
         html! { @if self.has_page { a href=(address) { (text) } } @else { span.note { (text) } } }
     }
+}
+
+/// Asks the viewer's registry before a write.
+pub(super) fn subject_lookup(request: &PageRequest) -> Option<SubjectLookup> {
+    let registry = registry_of(request)?;
+    Some(Arc::new(move |subject: &str| format_of(&registry, subject)))
+}
+
+fn format_of(registry: &Result<Registry, schema::Error>, subject: &str) -> Result<Option<Format>, String> {
+    registry.as_ref().map_err(ToString::to_string)?.subject_format(subject).map_err(|error| error.to_string())
 }
 
 /// The configured registry, or else the built-in one with the viewer's rights.

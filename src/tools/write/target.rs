@@ -1,0 +1,269 @@
+//! A topic that is written to: where its records go, and which ones it refuses.
+
+use super::placement::{Fit, Placement};
+use super::retention::{NO_TIMESTAMP, Retention, TimestampCheck};
+use super::sample::fit_of;
+use super::subjects::SubjectCheck;
+use super::{Note, Objection, OverLimit, Place, Record, SubjectLookup};
+use crate::client::Error;
+use crate::client::admin::Admin;
+use crate::record::{BatchBuilder, Compression, HEADER_BYTES, Partitioner};
+use crate::types::{Offset, TimestampMs};
+use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
+use std::collections::HashMap;
+use std::str::FromStr;
+use std::time::Duration;
+
+/// What the user and the caller have decided about a write.
+#[derive(Clone, Default)]
+pub struct Options {
+    /// The user's choice of a partitioner.
+    pub partitioner: Option<Partitioner>,
+    /// Whether the user has overridden all objections, with `--force` or a checkbox.
+    pub is_forced: bool,
+    /// The topic that a copy reads. The user must be allowed to read it.
+    pub source: Option<String>,
+    /// Whether the user may not read the target. The console must set this, because its router reaches other brokers as the inter-broker
+    /// user.
+    pub is_read_denied: bool,
+    /// `None` if there is no registry, or if records without a schema need no check.
+    pub subjects: Option<SubjectLookup>,
+}
+
+/// A topic that is written to.
+#[derive(Clone)]
+pub struct Target {
+    admin: Admin,
+    topic: Topic,
+    source: Option<Topic>,
+    options: Options,
+    /// Decided at the first record that needs it.
+    placement: Option<Placement>,
+    subjects: SubjectCheck,
+    timestamps: TimestampCheck,
+    notes: Vec<Note>,
+}
+
+/// What is known about the target or the source.
+#[derive(Clone)]
+struct Topic {
+    name: String,
+    partitions: usize,
+    /// Empty if the user may not see them.
+    settings: HashMap<String, String>,
+}
+
+impl Target {
+    /// Reads the partitions and the settings of a topic, and those of the source of a copy.
+    ///
+    /// # Errors
+    /// A topic does not exist, the user may not describe it, or no broker responds.
+    pub async fn look_up(admin: &Admin, topic: &str, now: TimestampMs, options: Options) -> Result<Target, Error> {
+        let source = match &options.source {
+            Some(source) => Some(Topic::look_up(admin, source).await?),
+            None => None,
+        };
+        let topic = Topic::look_up(admin, topic).await?;
+        let source_retention = source.as_ref().map_or(Retention::Unknown, Topic::retention);
+        Ok(Target {
+            admin: admin.clone(),
+            subjects: SubjectCheck::new(&topic.name, options.subjects.clone()),
+            timestamps: TimestampCheck::new(&topic.name, topic.retention(), source_retention, now),
+            topic,
+            source,
+            options,
+            placement: None,
+            notes: Vec::new(),
+        })
+    }
+
+    /// The objection that the name of a topic is enough for. A caller that creates the topic asks this first.
+    ///
+    /// # Errors
+    /// [`Objection::SchemasTopic`], unless the write is forced.
+    pub fn check_name(topic: &str, options: &Options) -> Result<(), Objection> {
+        if topic == SCHEMAS_TOPIC && !options.is_forced { Err(Objection::SchemasTopic) } else { Ok(()) }
+    }
+
+    /// The name of the topic.
+    pub fn name(&self) -> &str {
+        &self.topic.name
+    }
+
+    /// The number of its partitions.
+    pub fn partitions(&self) -> usize {
+        self.topic.partitions
+    }
+
+    /// Its `max.message.bytes`, if the user may see that.
+    pub fn bytes_max(&self) -> Option<usize> {
+        self.topic.number("max.message.bytes")
+    }
+
+    /// Whether its `cleanup.policy` has `compact`; `None` if the user may not see that.
+    pub fn is_compacted(&self) -> Option<bool> {
+        self.topic.has_policy("compact")
+    }
+
+    /// Checks a record, and returns its partition. `None` means that any partition with a leader will do.
+    ///
+    /// The first call for a record without a schema blocks for up to two seconds while it asks the registry.
+    ///
+    /// # Errors
+    /// The record would do harm, and the write is not forced.
+    pub async fn admit(&mut self, record: &Record<'_>) -> Result<Option<i32>, Objection> {
+        Target::check_name(&self.topic.name, &self.options)?;
+        self.check_timestamp(record.timestamp)?;
+        if !self.options.is_forced {
+            self.subjects.check(record, &mut self.notes)?;
+        }
+        let key = match (record.place, record.key) {
+            (Place::Chosen(index), _) => return Ok(Some(index)),
+            (Place::Origin(index), _) if self.has_partition(index) => return Ok(Some(index)),
+            (Place::Source(index), None) => return Ok(self.place_keyless_copy(index)),
+            (Place::ByKey | Place::Origin(_), None) => return Ok(None),
+            (Place::ByKey | Place::Origin(_) | Place::Source(_), Some(key)) => key,
+        };
+        if self.placement.is_none() {
+            // Boxed, because this future is large and every record would move it.
+            self.placement = Some(Box::pin(self.choose_placement()).await);
+        }
+        let placement = self.placement.as_ref().expect("the placement was just chosen");
+        if let Place::Source(index) = record.place
+            && placement.keeps_partitions
+            && self.has_partition(index)
+        {
+            return Ok(Some(index));
+        }
+        if let (None, Some(doubt)) = (record.value, &placement.doubt)
+            && self.is_compacted() == Some(true)
+            && !self.options.is_forced
+        {
+            return Err(Objection::UnplacedTombstone(doubt.clone()));
+        }
+        Ok(Some(placement.partitioner.partition_of(key, self.topic.partitions).0))
+    }
+
+    /// Checks a timestamp, as [`admit`](Target::admit) does. A copy that knows its oldest record asks this before its first write.
+    ///
+    /// # Errors
+    /// [`Objection::ShorterRetention`], unless the write is forced.
+    pub fn check_timestamp(&mut self, timestamp: i64) -> Result<(), Objection> {
+        if !self.timestamps.is_suspect(timestamp) || self.topic.replaces_timestamps() {
+            return Ok(());
+        }
+        self.timestamps.check(timestamp, &mut self.notes).or_else(|objection| self.unless_forced(objection))
+    }
+
+    /// Checks that the topic keeps a new record for this time, until it is due.
+    ///
+    /// # Errors
+    /// [`Objection::ExpiresBeforeDelivery`], unless the write is forced.
+    pub fn check_delay(&self, delay: Duration) -> Result<(), Objection> {
+        match self.topic.retention() {
+            Retention::For(kept) if kept < delay => {
+                self.unless_forced(Objection::ExpiresBeforeDelivery { topic: self.topic.name.clone(), kept })
+            }
+            Retention::For(_) | Retention::Unlimited | Retention::Unknown => Ok(()),
+        }
+    }
+
+    /// Predicts from the topic's settings whether a broker would refuse a record, and with it the others in its batch.
+    ///
+    /// # Errors
+    /// The limit that the record breaks.
+    pub fn check_limits(&self, record: &Record<'_>, codec: Compression, now: TimestampMs) -> Result<(), OverLimit> {
+        if record.key.is_none() && self.is_compacted() == Some(true) {
+            return Err(OverLimit::NoKey);
+        }
+        let age_ms = now.0.saturating_sub(record.timestamp);
+        let setting = if age_ms < 0 { "message.timestamp.after.max.ms" } else { "message.timestamp.before.max.ms" };
+        let is_checked = age_ms != 0 && record.timestamp != NO_TIMESTAMP && !self.topic.replaces_timestamps();
+        if is_checked && self.topic.number(setting).is_some_and(|limit: u64| age_ms.unsigned_abs() > limit) {
+            return Err(OverLimit::Timestamp(record.timestamp, setting));
+        }
+        let Some(bytes_max) = self.bytes_max() else { return Ok(()) };
+        let mut batch = BatchBuilder::new(Offset::ZERO).compression(codec);
+        batch.append_with_raw_headers(TimestampMs(record.timestamp), record.key, record.value, record.headers);
+        // No codec doubles the size of a record, so most need not be compressed for this.
+        let is_near_limit = 2 * (batch.records_bytes() + HEADER_BYTES) > bytes_max;
+        if is_near_limit && batch.build().len() > bytes_max { Err(OverLimit::Size(bytes_max)) } else { Ok(()) }
+    }
+
+    /// The notes that were made since the last call. Cheap enough for each record.
+    pub fn take_notes(&mut self) -> Vec<Note> {
+        std::mem::take(&mut self.notes)
+    }
+
+    fn unless_forced(&self, objection: Objection) -> Result<(), Objection> {
+        if self.options.is_forced { Ok(()) } else { Err(objection) }
+    }
+
+    fn has_partition(&self, index: i32) -> bool {
+        usize::try_from(index).is_ok_and(|index| index < self.topic.partitions)
+    }
+
+    /// Records without a key keep their order, unless that would leave the additional partitions of a wider copy empty.
+    fn place_keyless_copy(&self, index: i32) -> Option<i32> {
+        let is_wider = self.source.as_ref().is_some_and(|source| source.partitions < self.topic.partitions);
+        index.checked_rem(i32::try_from(self.topic.partitions).ok()?).filter(|_| !is_wider)
+    }
+
+    async fn choose_placement(&mut self) -> Placement {
+        let Topic { name, partitions, .. } = &self.topic;
+        if let Some(chosen) = self.options.partitioner.or((*partitions == 1).then(Partitioner::default)) {
+            return Placement::by(chosen);
+        }
+        let fit = if self.options.is_read_denied { Fit::Denied } else { fit_of(&self.admin, name).await };
+        let (placement, note) = match &self.source {
+            None => Placement::for_new_records(&fit),
+            // An empty copy of equal size keeps the partitions, whatever has placed the keys there.
+            Some(source) if source.partitions == *partitions && !matches!(fit, Fit::Known(_)) => {
+                (Placement::KEPT, None)
+            }
+            Some(source) => {
+                let source_fit = fit_of(&self.admin, &source.name).await;
+                if source.partitions == *partitions && fit.common_with(&source_fit).is_some() {
+                    (Placement::KEPT, None)
+                } else {
+                    Placement::for_copies(&fit, &source_fit)
+                }
+            }
+        };
+        // Without compaction, the keys of many topics are only labels, which no partitioner places.
+        let is_useful = fit != Fit::Unknown || self.is_compacted() == Some(true) || self.source.is_some();
+        self.notes.extend(note.filter(|_| is_useful));
+        placement
+    }
+}
+
+impl Topic {
+    async fn look_up(admin: &Admin, name: &str) -> Result<Topic, Error> {
+        let partitions = admin.router().leaders(&[name]).await?.len();
+        let settings = admin.topic_settings(&[name]).await.ok().and_then(|mut found| found.remove(name)?.ok());
+        let settings = settings.into_iter().flatten().map(|setting| (setting.name, setting.value)).collect();
+        Ok(Topic { name: name.to_owned(), partitions, settings })
+    }
+
+    fn number<T: FromStr>(&self, setting: &str) -> Option<T> {
+        self.settings.get(setting)?.parse().ok()
+    }
+
+    fn has_policy(&self, policy: &str) -> Option<bool> {
+        Some(self.settings.get("cleanup.policy")?.contains(policy))
+    }
+
+    fn replaces_timestamps(&self) -> bool {
+        self.settings.get("message.timestamp.type").is_some_and(|kind| kind == "LogAppendTime")
+    }
+
+    fn retention(&self) -> Retention {
+        match (self.has_policy("delete"), self.settings.get("retention.ms")) {
+            (Some(true), Some(ms)) => {
+                ms.parse().map(Duration::from_millis).map_or(Retention::Unlimited, Retention::For)
+            }
+            (Some(false), _) => Retention::Unlimited,
+            (None, _) | (_, None) => Retention::Unknown,
+        }
+    }
+}
