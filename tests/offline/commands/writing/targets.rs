@@ -33,7 +33,7 @@ fn after_added_partitions_a_tombstone_needs_a_choice() {
     let (broker, console) = start("");
     let shell = Shell::new(broker.address());
     shell.output("klamm topic create t -p 3 cleanup.policy=compact; seq -f k%g:v 40 | klamm produce t -K:");
-    shell.output("klamm topic add-partitions t --total 7");
+    shell.output("klamm topic add-partitions t -p 7");
     shell.fails("echo k1: | klamm produce t -K: -Z", 2, "may miss the partition of its key");
     assert_asks(&console, "t", "key=k1&no_value=1", "force", "may miss the partition of its key");
     assert_asks(&console, "t", "key=k1&value=v", "force", "no known partitioner fits");
