@@ -1,8 +1,8 @@
 //! The records of a partition in a Fetch response.
 //!
 //! Invariants:
-//! * control records are skipped, and with [`Isolation::ReadCommitted`] also records of aborted transactions;
-//! * the checksum of each batch is verified before any of its records is returned.
+//! * [`Chunk::each`] skips control records, and with [`Isolation::ReadCommitted`] also records of aborted transactions;
+//! * it verifies the checksum of each batch before it returns any of its records.
 
 use super::{DamagedBatch, Error, Isolation, Partition};
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, Malformed, RecordView, TransactionEnd};
@@ -24,6 +24,25 @@ pub struct Chunk {
     batches: Bytes,
     aborted: Vec<AbortedTransaction>,
     isolation: Isolation,
+}
+
+/// A batch of a chunk.
+pub struct Batch<'a> {
+    chunk: &'a Chunk,
+    view: BatchView<'a>,
+    /// `None` outside of transactions.
+    pub outcome: Option<Outcome>,
+    /// Where the next batch starts. If the chunk has that one, its header is used, because this one's may be damaged.
+    pub next_offset: i64,
+}
+
+/// What has become of the transaction of a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    Committed,
+    Aborted,
+    /// It is open, or follows one that is. A read with [`Isolation::ReadUncommitted`] cannot tell more about any transaction.
+    Pending,
 }
 
 /// Iterates over complete batches. Brokers can cut off the last one in a response.
@@ -86,53 +105,103 @@ impl Chunk {
         &self,
         mut show: impl FnMut(Offset, &BatchInfo, &RecordView<'_>) -> ControlFlow<()>,
     ) -> Result<(), Error> {
-        self.show_each(&mut show)
-    }
-
-    fn show_each(
-        &self,
-        show: &mut dyn FnMut(Offset, &BatchInfo, &RecordView<'_>) -> ControlFlow<()>,
-    ) -> Result<(), Error> {
-        let mut aborted = self.aborted.clone();
-        aborted.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
-        let mut undone = HashSet::new();
-        for batch in whole_batches(&self.batches) {
-            let info = batch.info();
-            while aborted.last().is_some_and(|transaction| transaction.first_offset <= info.last_offset().0) {
-                undone.extend(aborted.pop().map(|transaction| transaction.producer_id.0));
-            }
-            let is_undone = info.attributes.is_transactional() && undone.contains(&info.producer_id.0);
-            let damaged = |malformed: Malformed| DamagedBatch {
-                partition: self.partition.clone(),
-                offset: info.base_offset.0.max(self.from),
-                next_offset: Some(info.next_offset().0),
-                fault: malformed.to_string(),
-                is_transactional: info.attributes.is_transactional() && !info.attributes.is_control(),
-                is_aborted: is_undone,
-            };
-            if !batch.verify_crc() {
-                return Err(damaged(Malformed::Checksum).into());
-            }
-            if info.attributes.is_control() {
-                let marker = EndMarker::read(&batch).ok().flatten();
-                if marker.is_some_and(|marker| marker.end == TransactionEnd::Abort) {
-                    undone.remove(&info.producer_id.0);
-                }
-                continue;
-            }
-            if self.isolation == Isolation::ReadCommitted && is_undone {
-                continue;
-            }
-            let mut records = batch.records(DECOMPRESSED_BYTES_MAX).map_err(damaged)?;
-            while let Some(record) = records.next_record() {
-                let record = record.map_err(damaged)?;
-                let offset = Offset(info.base_offset.0 + i64::from(record.offset_delta));
-                if offset.0 >= self.from && show(offset, info, &record).is_break() {
-                    return Ok(());
-                }
+        for batch in self.batches() {
+            batch.verify()?;
+            if batch.outcome != Some(Outcome::Aborted) && batch.each(&mut show)?.is_break() {
+                break;
             }
         }
         Ok(())
+    }
+
+    /// All batches, also markers and those of aborted transactions.
+    pub fn batches(&self) -> impl Iterator<Item = Batch<'_>> {
+        let mut aborted: Vec<&AbortedTransaction> = self.aborted.iter().collect();
+        aborted.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
+        let mut undone = HashSet::new();
+        let mut views = whole_batches(&self.batches).peekable();
+        std::iter::from_fn(move || {
+            let view = views.next()?;
+            let info = view.info();
+            while let Some(begun) = aborted.pop_if(|transaction| transaction.first_offset <= info.last_offset().0) {
+                undone.insert(begun.producer_id.0);
+            }
+            let outcome = info.attributes.is_transactional().then(|| match self.isolation {
+                Isolation::ReadUncommitted => Outcome::Pending,
+                Isolation::ReadCommitted if undone.contains(&info.producer_id.0) => Outcome::Aborted,
+                Isolation::ReadCommitted => Outcome::Committed,
+            });
+            let next_offset = views.peek().map_or(info.next_offset(), |next| next.info().base_offset).0;
+            let batch = Batch { chunk: self, view, outcome, next_offset };
+            if batch.marker() == Some(TransactionEnd::Abort) {
+                undone.remove(&batch.info().producer_id.0);
+            }
+            Some(batch)
+        })
+    }
+}
+
+impl Batch<'_> {
+    pub fn info(&self) -> &BatchInfo {
+        self.view.info()
+    }
+
+    /// How it ends a transaction, if it is a marker.
+    pub fn marker(&self) -> Option<TransactionEnd> {
+        self.info().attributes.is_control().then(|| Some(EndMarker::read(&self.view).ok()??.end))?
+    }
+
+    /// # Errors
+    /// Its checksum is wrong.
+    pub fn verify(&self) -> Result<(), DamagedBatch> {
+        if self.view.verify_crc() { Ok(()) } else { Err(self.damaged(Malformed::Checksum)) }
+    }
+
+    /// Calls `show` for each record from the requested offset on, until it breaks. Markers have none. [Verify](Batch::verify) it first.
+    ///
+    /// # Errors
+    /// The records are malformed. `show` was called for those before the fault.
+    pub fn each<B>(
+        &self,
+        mut show: impl FnMut(Offset, &BatchInfo, &RecordView<'_>) -> ControlFlow<B>,
+    ) -> Result<ControlFlow<B>, DamagedBatch> {
+        let info = self.info();
+        if info.attributes.is_control() {
+            return Ok(ControlFlow::Continue(()));
+        }
+        let mut records = self.view.records(DECOMPRESSED_BYTES_MAX).map_err(|fault| self.damaged(fault))?;
+        while let Some(record) = records.next_record() {
+            let record = record.map_err(|fault| self.damaged(fault))?;
+            let offset = Offset(info.base_offset.0 + i64::from(record.offset_delta));
+            if offset.0 >= self.chunk.from
+                && let ControlFlow::Break(reason) = show(offset, info, &record)
+            {
+                return Ok(ControlFlow::Break(reason));
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    fn damaged(&self, fault: Malformed) -> DamagedBatch {
+        let info = self.info();
+        DamagedBatch {
+            partition: self.chunk.partition.clone(),
+            offset: info.base_offset.0.max(self.chunk.from),
+            next_offset: Some(self.next_offset),
+            fault: fault.to_string(),
+            is_transactional: info.attributes.is_transactional() && !info.attributes.is_control(),
+            is_aborted: self.outcome == Some(Outcome::Aborted),
+        }
+    }
+}
+
+impl Outcome {
+    pub fn name(self) -> &'static str {
+        match self {
+            Outcome::Committed => "committed",
+            Outcome::Aborted => "aborted",
+            Outcome::Pending => "pending",
+        }
     }
 }
 

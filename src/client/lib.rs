@@ -60,7 +60,7 @@ use klamm_config as config;
 use klamm_protocol::{metadata, wire};
 
 pub use admin::OffsetSpec;
-pub use chunk::Chunk;
+pub use chunk::{Batch, Chunk, Outcome};
 pub use cluster::Cluster;
 pub use connection::{Connection, Sent, open_socket};
 pub use connections::{Connect, Connections};
@@ -71,7 +71,7 @@ pub use member::{Member, MemberState};
 pub use probe::{Probe, probe};
 pub use produce_batch::ProduceError;
 pub use producer::{Message, Producer};
-pub use reader::Reader;
+pub use reader::{Event, ReadOptions, Reader};
 pub use replica_logs::LeaderlessPartition;
 pub use router::{Destination, Leaders, Router, Topology};
 pub use scram::salted_password;

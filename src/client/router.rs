@@ -182,7 +182,8 @@ impl Router {
         retry(self.timeout, attempt, is_transient).await
     }
 
-    pub(super) fn timeout(&self) -> Duration {
+    /// How long it waits for a response.
+    pub fn timeout(&self) -> Duration {
         self.timeout
     }
 

@@ -25,6 +25,7 @@ pub mod placement;
 pub mod primitive;
 #[cfg(feature = "schemas")]
 pub mod redrive;
+pub mod scan;
 #[cfg(feature = "schemas")]
 pub mod schema;
 #[cfg(feature = "schemas")]

@@ -96,6 +96,16 @@ impl Filter {
         self.condition.terms().iter().all(|term| matches!(term.subject, Subject::Header(_)))
     }
 
+    /// Whether the result depends on the key.
+    pub fn reads_key(&self) -> bool {
+        self.condition.terms().iter().any(|term| matches!(term.subject, Subject::Key))
+    }
+
+    /// Whether the result depends on the value.
+    pub fn reads_value(&self) -> bool {
+        self.condition.terms().iter().any(|term| matches!(term.subject, Subject::Value | Subject::Path { .. }))
+    }
+
     /// A measure for the memory of its regular expressions, and for the time to compile them.
     pub fn weight(&self) -> usize {
         self.condition.terms().into_iter().map(Term::weight).sum()
