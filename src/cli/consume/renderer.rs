@@ -3,7 +3,8 @@
 //! Invariants:
 //! * conditions apply to decoded keys and values;
 //! * without a registry, a schema file or `--as`, only a terminal gets anything but the original bytes;
-//! * a record that does not match its schema is printed as it is, with a warning. An unavailable registry is an error.
+//! * a record that does not match its schema is printed as it is, with a warning. If a condition needs its content, it is a gap
+//!   instead. An unavailable registry is an error.
 
 use super::columns::Columns;
 use super::field_types::FieldTypes;
@@ -13,6 +14,7 @@ use crate::record::RecordView;
 use crate::schema::built_in_registry;
 use crate::tools::filter::{Filter, Mismatch, MissingFields};
 use crate::tools::primitive::guess;
+use crate::tools::scan::{Cause, Examined};
 use crate::tools::schema::{
     self, Decoded, FileContent, Part, Registry, SchemaFile, Supplement, Tag, Tagged, schema_id,
 };
@@ -45,6 +47,8 @@ pub struct Renderer {
     pub(super) files: [Option<SchemaFile>; 2],
     /// The keys and values that did not match them.
     pub(super) mismatches: usize,
+    /// Why a part of the current record that a condition needs could not be decoded.
+    pub(super) undecoded: Option<Cause>,
     pub(crate) null: &'static str,
     pub schemas: Schemas,
     /// The cluster whose registry the first record with a schema looks for.
@@ -56,8 +60,8 @@ pub struct Renderer {
 }
 
 impl Renderer {
-    /// Writes a record if it matches all conditions. Returns whether it does.
-    pub(crate) fn write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<bool, Failure> {
+    /// Writes a record if it matches all conditions.
+    pub(crate) fn write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<Examined<()>, Failure> {
         match self.types.convert(shown) {
             Some(converted) => {
                 converted.with_record(|record| self.decode_and_write(out, &PrintedRecord { record, ..*shown }))
@@ -66,7 +70,7 @@ impl Renderer {
         }
     }
 
-    fn decode_and_write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<bool, Failure> {
+    fn decode_and_write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<Examined<()>, Failure> {
         let original = shown.record;
         let mut decoded = DecodedFields {
             key: self.decode(shown, Part::Key, original.key.filter(|_| self.files[0].is_none()))?,
@@ -74,6 +78,9 @@ impl Renderer {
             from_files: self.decode_with_files(shown),
             supplements: Default::default(),
         };
+        if let Some(cause) = self.undecoded.take() {
+            return Ok(Examined::Gap(cause));
+        }
         let [key, searched_key] = texts(decoded.key.as_ref(), decoded.from_files[0].as_ref(), original.key);
         let [value, searched_value] = texts(decoded.value.as_ref(), decoded.from_files[1].as_ref(), original.value);
         let record = RecordView { key, value, ..*original };
@@ -98,7 +105,7 @@ impl Renderer {
                     "klamm: conditions apply to the bytes of records with a schema; to decode them, add --registry URL"
                 );
             }
-            return Ok(false);
+            return Ok(Examined::NoMatch);
         }
         if self.format == Format::Json {
             decoded.supplements = [
@@ -120,7 +127,7 @@ impl Renderer {
         } else {
             self.format.write_decoded(out, &shown, &decoded, self.null)?;
         }
-        Ok(true)
+        Ok(Examined::Match(()))
     }
 
     /// Names the fields of conditions that no record has had, once.
@@ -136,6 +143,7 @@ impl Renderer {
         std::array::from_fn(|at| {
             let decoded = self.files[at].as_ref()?.decode(fields[at]?);
             if let Err(error) = &decoded
+                && !self.note_if_needed([Part::Key, Part::Value][at], error)
                 && self.mismatches < WARNINGS_MAX
             {
                 self.mismatches += 1;
@@ -165,12 +173,25 @@ impl Renderer {
             Ok(decoded) => Ok(Some(decoded)),
             Err(error @ schema::Error::Unavailable { .. }) => Err(error.into()),
             Err(error) => {
-                if self.warned.len() < WARNINGS_MAX && self.warned.insert(tagged.tag) {
+                if !self.note_if_needed(part, &error)
+                    && self.warned.len() < WARNINGS_MAX
+                    && self.warned.insert(tagged.tag)
+                {
                     report_undecoded(shown, &error);
                 }
                 Ok(None)
             }
         }
+    }
+
+    /// Returns whether a condition needs a part that could not be decoded, and notes the error if so.
+    fn note_if_needed(&mut self, part: Part, error: &schema::Error) -> bool {
+        let is_needed =
+            self.filters.iter().any(if part == Part::Key { Filter::reads_key } else { Filter::reads_value });
+        if is_needed {
+            self.undecoded = Some(error.into());
+        }
+        is_needed
     }
 
     fn supplement(

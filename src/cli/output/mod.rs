@@ -3,6 +3,7 @@
 //! Invariant: only tables on a terminal have units and rounded numbers. Programs get the exact ones.
 
 pub(super) mod format;
+pub(super) mod gaps;
 pub(super) mod group_lag;
 pub(super) mod progress;
 pub(super) mod secrets;

@@ -87,8 +87,8 @@ fn schema_files_encode_and_decode_without_a_registry() {
         shell.write("with-id", [prefix, bytes].concat());
         shell.output(&format!("klamm produce {topic} with-id order.avsc"));
         let read = shell.run(&format!("klamm consume {topic} -e {schema} --where total=3"));
-        assert!(read.errors.contains("offset 3 is not decoded"), "{}", read.errors);
-        assert_eq!(read.expect_success("consume"), json.repeat(3));
+        assert!(read.errors.contains("offset 3: a record could not be decoded"), "{}", read.errors);
+        assert_eq!((read.code, read.output), (Some(1), json.repeat(3)));
     }
     let partly = "--schema-file shop/order.proto";
     shell.fails(&format!("klamm consume p -n 1 -J {partly} | klamm produce p -J {partly}"), 2, "would be lost");

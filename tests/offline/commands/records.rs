@@ -118,7 +118,7 @@ fn a_terminal_shows_the_open_transaction_at_which_reading_stops() {
     let shell = Shell::new(broker.address());
     abort_commit_and_begin(&mut broker.client(), &topic_with(&broker, "t", Vec::new()));
     assert!(shell.on_terminal("klamm consume t -e").contains("stopped at an open transaction in t-0 at offset 4"));
-    for options in ["--until 3", "-e -X isolation.level=read_uncommitted", "-e 2>&1 | cat"] {
+    for options in ["--until 3", "-e -X isolation.level=read_uncommitted"] {
         assert!(!shell.on_terminal(&format!("klamm consume t {options}")).contains("transaction"), "{options}");
     }
     let terminal = Terminal::open();
