@@ -3,17 +3,16 @@
 use super::connection::offline::{Offline, check_coordinator, partitions_of};
 use super::input::position::now;
 use super::input::previewed::PreviewedTopics;
+use super::input::target::subject_lookup;
+use super::output::gaps::report_waiting;
 use super::output::{Output, Table, report_done};
-use super::{
-    Confirmation, ConnectionOptions, FAILED, Failure, printable, report_retries, report_wait, usage, with_cluster,
-};
+use super::{Confirmation, ConnectionOptions, FAILED, Failure, printable, report_retries, usage, with_cluster};
 use crate::client::{Cluster, Error, Producer, Refused};
 use crate::tools::redrive::{self, Delivery, Entry, GROUP, Obstacle, Options, Outcome, Reason, Redrive, Selection};
 use crate::types::text::counted;
 use clap::Args;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
-use std::time::Duration;
 
 const NOT_STORED: &str =
     "could not store which dead letters were sent; this needs Read on the group, and the group must have no members";
@@ -34,8 +33,15 @@ The command skips a dead letter in these cases:
 - The record is too large for the target topic.
 - A JSONPath in --where takes too much work to evaluate on the record.
 - The dead letter does not name its original topic, and you did not give --to.
+- The target topic is compacted, and the key has a newer value there or was deleted. --force sends it.
 
 The command still sends the other dead letters. It lists up to ten skipped ones, and exits with 1.
+
+If several dead letters of one run have the same original, as when two groups have rejected it, the
+command sends it once.
+
+If an application writes dead letters in a transaction that is open, the command waits for up to
+request.timeout.ms. Then it leaves the rest of that partition for a later run, and exits with 1.
 
 If the command can read the failed record from the original topic, it checks the record's transaction.
 After an abort, it skips the dead letter. While the transaction is open, it leaves this dead letter and
@@ -78,6 +84,9 @@ pub(super) struct Arguments {
     /// Also send dead letters that an earlier run has sent or skipped.
     #[arg(long)]
     again: bool,
+    /// Send records even if they undo newer values, or the target does not expect them.
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     confirmation: Confirmation,
     #[command(flatten)]
@@ -98,6 +107,8 @@ struct Report<'a> {
     skipped: usize,
     /// The first of them, with their reasons.
     skip_reasons: Vec<String>,
+    /// The number of dead letters whose original is sent for another one.
+    duplicates: usize,
     /// Whether dead letters are left for a later run.
     is_incomplete: bool,
 }
@@ -107,6 +118,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         let topic = arguments.topic.as_str();
         let mut selection = Selection::new(topic, arguments.conditions.clone(), arguments.to.as_deref())?;
         selection.includes_sent = arguments.again;
+        selection.is_forced = arguments.force;
         selection.hints().for_each(|hint| eprintln!("klamm: {}", printable(hint)));
         let all = partitions_of(cluster, topic).await?;
         let previewed = PreviewedTopics::look_up(cluster, vec![topic]).await?;
@@ -118,6 +130,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         let mut report = Report { topic, is_incomplete: !offline.is_empty(), ..Report::default() };
         redrive.preview(None, |entry| report.add(entry)).await?;
         report.print(&arguments.output)?;
+        redrive.take_notes().iter().for_each(|note| eprintln!("klamm: {}", printable(note)));
         for origin in redrive.unchecked_topics() {
             eprintln!(
                 "klamm: cannot check transactions without Read on topic {}: dead letters of aborted records are sent, too",
@@ -147,8 +160,11 @@ fn options(cluster: &Cluster) -> Options<'static> {
         isolation: cluster.settings().isolation,
         letters_max: usize::MAX,
         weight_max: usize::MAX,
-        quota_wait: Duration::MAX,
-        on_wait: report_wait,
+        keys_max: usize::MAX,
+        transaction_wait: cluster.settings().timeout,
+        on_wait: report_waiting,
+        now: now(),
+        subjects: Some(subject_lookup(cluster.settings())),
         guard: None,
     }
 }
@@ -158,7 +174,10 @@ async fn send(cluster: &Cluster, redrive: &mut Redrive<'_>, report: &mut Report<
     redrive.load_progress(&cluster.admin().committed_with_metadata(GROUP).await?).await?;
     let delivery = Delivery { router: cluster.router(), in_flight_max: usize::MAX, now: &now };
     let producer = async |topic: &str| Producer::new(cluster, topic).await.map(|new| new.on_wait(report_retries));
-    Ok(redrive.send(delivery, producer, |entry| report.add(entry)).await?)
+    report.skip_reasons.clear();
+    let sent = redrive.send(delivery, producer, |entry| report.add(entry)).await;
+    report.print_skip_reasons();
+    Ok(sent?)
 }
 
 impl Report<'_> {
@@ -176,15 +195,21 @@ impl Report<'_> {
                 *self.missing.entry(missing).or_default() += 1;
                 self.is_incomplete = true;
             }
+            Outcome::Skip(Reason::Duplicate) => self.duplicates += 1,
             Outcome::Skip(reason) => {
                 self.skipped += 1;
-                let hint = if reason == Reason::NoOrigin { "; send it with --to and --again" } else { "" };
+                let hint = match reason {
+                    Reason::NoOrigin => "; send it with --to and --again",
+                    Reason::Superseded => "; to send it anyway, select it with --where, and add --again and --force",
+                    _ => "",
+                };
                 if self.skip_reasons.len() < SKIPPED_SHOWN_MAX {
                     self.skip_reasons.push(format!("{topic}-{partition} at offset {offset}: {reason}{hint}"));
                 }
             }
-            // As for any consumer, the topic ends there.
-            Outcome::Wait(Obstacle::OwnTransaction) => {}
+            Outcome::Wait(Obstacle::OwnTransaction) => {
+                leave_rest("a transaction is open among the dead letters (see `klamm txn list`)");
+            }
             Outcome::Wait(Obstacle::OriginTransaction) => {
                 leave_rest("a transaction is open where a record has failed (see `klamm txn list`)");
             }
@@ -192,6 +217,10 @@ impl Report<'_> {
                 leave_rest(&format!("no leader for {name}-{index} (see `klamm cluster health`)"));
             }
         }
+    }
+
+    fn print_skip_reasons(&self) {
+        self.skip_reasons.iter().for_each(|reason| eprintln!("klamm: {}", printable(reason)));
     }
 
     fn print(&self, output: &Output) -> Result<(), Failure> {
@@ -205,7 +234,13 @@ impl Report<'_> {
         let mut table = Table::new(&["to", "records"]);
         self.targets.iter().for_each(|(topic, count)| table.row([topic.as_str().into(), (*count).into()]));
         output.print(&table)?;
-        self.skip_reasons.iter().for_each(|reason| eprintln!("klamm: {}", printable(reason)));
+        self.print_skip_reasons();
+        if self.duplicates > 0 {
+            eprintln!(
+                "klamm: leaving out {} whose original is sent for another one",
+                counted(self.duplicates, "dead letter")
+            );
+        }
         if self.skipped > 0 {
             eprintln!("klamm: {} cannot be sent", counted(self.skipped, "dead letter"));
         }
@@ -223,6 +258,7 @@ impl From<redrive::Error> for Failure {
             Request(cause) | Read { cause, .. } | NotSent { cause, .. } | CannotStore(cause) | NotStored(cause) => {
                 cause.into()
             }
+            Objection(objection) => usage(format!("{objection}. To send anyway, add --force")),
             InvalidCondition(_) | OwnTopic | TooManyConditions | TooManyMissing { .. } | Denied(_) => {
                 usage(error.to_string())
             }

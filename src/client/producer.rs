@@ -9,7 +9,7 @@
 //!   which changes with each flush.
 
 use super::{Cluster, Connection, Destination, Error, IfMissing, Router, Settings, check, topic_name};
-use crate::record::{BatchBuilder, HEADER_BYTES, Partitioner};
+use crate::record::{BatchBuilder, Compression, HEADER_BYTES, Partitioner};
 use crate::types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -157,6 +157,11 @@ impl Producer {
     pub fn partitioner(mut self, partitioner: Partitioner) -> Producer {
         self.partitioner = partitioner;
         self
+    }
+
+    /// Chooses the codec of the batches that are begun from now on.
+    pub fn set_compression(&mut self, compression: Compression) {
+        self.settings.compression = compression;
     }
 
     /// The number of partitions of the topic.

@@ -9,4 +9,3 @@ pub(super) mod position;
 pub(super) mod previewed;
 pub(super) mod subscription;
 pub(super) mod target;
-pub(super) mod timestamps;

@@ -2,38 +2,45 @@
 //!
 //! Invariants:
 //! * records of one key keep their order: each key has one partition in both topics, and partitions are read in order;
-//! * records that are committed at the start are copied with their keys, headers and timestamps; later ones are not.
+//! * records that exist at the start are copied with their keys, headers and timestamps, or the command names them and exits with 1.
 
-use super::create::{NewTopic, create};
-use crate::client::{Cluster, Isolation, Message, Partition, Producer, Reader};
+use super::create::{NewTopic, create, deletion_request};
+use crate::client::{Cluster, Destination, Isolation, Partition, Producer};
 use crate::connection::offline::{Offline, partitions_of};
-use crate::input::keys::{each_key, parse_partitioner};
-use crate::input::position::starts_and_ends;
-use crate::input::timestamps::TimestampCheck;
+use crate::input::keys::parse_partitioner;
+use crate::input::position::{now, starts_and_ends};
+use crate::input::target::{report_notes, subject_lookup};
+use crate::output::gaps;
 use crate::output::progress::Progress;
-use crate::record::Partitioner;
+use crate::record::{Compression, Partitioner};
 use crate::settings::{ResourceType, Setting, settings_of};
-use crate::tools::placement::{KeySample, SAMPLED_OFFSETS};
+use crate::tools::scan::{self, Cursor, Examined, Flow, Gap, Limits, Scan, Selection, Source, Visitor, Wait};
+use crate::tools::write::{self, Place, Target, Writer};
+use crate::types::TimestampMs;
 use crate::types::text::plural;
 use crate::wire::ErrorCode;
-use crate::{FAILED, Failure, report_retries, report_wait, usage};
-use std::collections::HashMap;
-use std::ops::ControlFlow;
+use crate::{FAILED, Failure, report_retries, usage};
 use std::process::ExitCode;
 
 /// Arguments of `klamm topic copy`.
 #[derive(clap::Args, Clone, Debug)]
 #[command(
     after_help = "The command copies the records that exist when it starts, with their keys, headers and timestamps. By
-default, it skips aborted records, and reads each partition only up to its first open transaction. At a
-damaged record batch, it stops with exit code 1.
+default, it skips aborted records, and waits for open transactions for up to request.timeout.ms. If one is
+still open then, it copies that partition only up to the transaction, names the rest, and exits with 1. At
+a damaged record batch, it stops with exit code 1.
 
-If both topics have the same number of partitions, records keep their partitions. Otherwise the command
-finds the partitioner that fits the latest keys of the original, names it, and uses it. Records with
-the same key keep their order if they come from the same partition.
+If the target already has keys, the command places records with the partitioner that fits them. Otherwise
+records keep their partitions if both topics have equally many, or else the command finds the partitioner
+that fits the latest keys of the original, names it, and uses it. Records with the same key keep their
+order if they come from the same partition.
 
-A new copy gets the original's topic settings, but the cluster's default replication factor. If the copy
+A new copy gets the original's topic settings and its number of replicas; for another number, create the
+topic first. Records are compressed as in the original, unless you set -X compression.type. If the copy
 uses LogAppendTime, the broker replaces the timestamps.
+
+Without --force, the command refuses records that the target's shorter retention would delete at once,
+and records without a schema if the target has a subject in Avro or Protobuf.
 
 If the target topic exists, the command appends to it. To avoid duplicates after an interrupted run,
 delete the target topic before you try again.
@@ -61,59 +68,106 @@ pub struct Arguments {
     /// Place keys with this hash: murmur2 (Java), crc32 (librdkafka) or fnv1a (Sarama).
     #[arg(long, value_name = "NAME", value_parser = parse_partitioner)]
     partitioner: Option<Partitioner>,
+    /// Copy records even if the target would lose them or does not expect them.
+    #[arg(long)]
+    force: bool,
+}
+
+/// The topic that the command has found or made.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Prepared {
+    Created,
+    Existing,
+    /// It exists, and a partition has no leader.
+    Offline,
+}
+
+/// Writes the records of a scan.
+struct Copier {
+    writer: Writer,
+    /// Those of the current response.
+    records: Vec<CopiedRecord>,
+    /// Whether the user has chosen no compression.
+    follows_compression: bool,
+    progress: Progress,
+}
+
+struct CopiedRecord {
+    key: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
+    headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    timestamp: i64,
+    partition: i32,
+    compression: Compression,
 }
 
 pub async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let Arguments { from, to, changes, partitions, only, partitioner } = arguments;
+    let Arguments { from, to, only, .. } = arguments;
     if from == to {
         return Err(usage("cannot copy a topic to itself"));
     }
-    let mut sources = partitions_of(cluster, from).await?;
-    let source_count = sources.len();
-    let mut count = partitions.unwrap_or(source_count as i32);
-    if let Some(missing) = only.iter().find(|index| !(0..sources.len() as i32).contains(index)) {
-        return Err(usage(format!("topic {from} has no partition {missing}")));
+    let options = write::Options {
+        source: Some(from.clone()),
+        partitioner: arguments.partitioner,
+        is_forced: arguments.force,
+        subjects: Some(subject_lookup(cluster.settings())),
+        ..write::Options::default()
+    };
+    Target::check_name(to, &options)?;
+    let transactions = cluster.settings().isolation.into();
+    let selection = Selection { transactions, ..Selection::new(Source::topic(from, only)) };
+    let mut scan = Scan::new(cluster.router(), selection, None).await?;
+    let prepared = prepare_target(cluster, arguments).await?;
+    if prepared == Prepared::Offline {
+        return Ok(ExitCode::from(FAILED));
     }
-    sources.retain(|(_, index)| only.is_empty() || only.contains(index));
+    // It waits until all brokers have the new topic.
+    let producer = Producer::new(cluster, to).await?.on_wait(report_retries);
+    let mut target = Target::look_up(&cluster.admin(), to, TimestampMs(now()), options).await?;
+    if let Some(oldest) = oldest_timestamp(cluster, scan.cursor()).await
+        && let Err(objection) = target.check_timestamp(oldest)
+    {
+        if prepared == Prepared::Created {
+            // The topic is empty. If it stayed, the same command with --force could not apply its settings.
+            let _ = cluster.ask(Destination::Controller, |version| deletion_request([to.as_str()], version)).await;
+        }
+        return Err(objection.into());
+    }
+    copy(cluster, &mut scan, Writer::new(target, producer)).await
+}
+
+/// Creates the target like the original, or checks the one that exists.
+async fn prepare_target(cluster: &mut Cluster, arguments: &Arguments) -> Result<Prepared, Failure> {
+    let Arguments { from, to, changes, partitions, only, .. } = arguments;
+    let original = cluster.current_topic(from).await?.partitions;
     let settings = settings_of(cluster, ResourceType::Topic, from).await?;
     let is_kept = |setting: &&Setting| changes.iter().all(|change| change.split('=').next() != Some(&setting.name));
     let configs: Vec<String> =
         settings.iter().filter(is_kept).filter_map(Setting::topic_override).chain(changes.clone()).collect();
-    let created =
-        create(cluster, &NewTopic { name: to, partitions: Some(count), replicas: None, configs: &configs }).await;
-    match created {
-        Err(Failure::Client(error)) if error.code() == Some(ErrorCode::TopicAlreadyExists.code()) => {
-            let existing = cluster.current_topic(to).await?.partitions.len();
-            count = existing as i32;
-            if !changes.is_empty() {
-                return Err(usage(format!("topic {to} already exists: change its settings with `klamm topic alter`")));
-            }
-            if partitions.is_some_and(|wanted| wanted as usize != existing) {
-                return Err(usage(format!("topic {to} already exists with {}", plural(existing, "partition"))));
-            }
-            let targets = partitions_of(cluster, to).await?;
-            let offline = Offline::among(cluster, &targets).await?;
-            if !offline.is_empty() {
-                offline.report("nothing is copied, because any key can belong there");
-                return Ok(ExitCode::from(FAILED));
-            }
-            if only.is_empty() {
-                warn_of_records(cluster, to, &targets).await?;
-            }
-        }
-        Ok(_) => {}
-        Err(failure) => return Err(failure),
+    // A partition that is being moved has more replicas for a while.
+    let replicas = original.iter().map(|partition| partition.replica_nodes.len()).min();
+    let replicas = replicas.and_then(|count| i16::try_from(count).ok());
+    let count = partitions.or(i32::try_from(original.len()).ok());
+    match create(cluster, &NewTopic { name: to, partitions: count, replicas, configs: &configs }).await {
+        Err(Failure::Client(error)) if error.code() == Some(ErrorCode::TopicAlreadyExists.code()) => {}
+        created => return created.map(|_| Prepared::Created),
     }
-    let offline = Offline::among(cluster, &sources).await?;
-    let left_out: Vec<String> = offline.iter().map(|(_, index)| index.to_string()).collect();
-    offline.report(&format!("copy the records there later, with --only {}", left_out.join(",")));
-    let sources = offline.others(&sources);
-    let partitioner = match partitioner {
-        None if count as usize != source_count => Some(find_partitioner(cluster, &sources, source_count).await?),
-        chosen => *chosen,
-    };
-    copy(cluster, &sources, to, partitioner).await?;
-    Ok(offline.exit_code())
+    let targets = partitions_of(cluster, to).await?;
+    if !changes.is_empty() {
+        return Err(usage(format!("topic {to} already exists: change its settings with `klamm topic alter`")));
+    }
+    if partitions.is_some_and(|wanted| wanted as usize != targets.len()) {
+        return Err(usage(format!("topic {to} already exists with {}", plural(targets.len(), "partition"))));
+    }
+    let offline = Offline::among(cluster, &targets).await?;
+    if !offline.is_empty() {
+        offline.report("nothing is copied, because any key can belong there");
+        return Ok(Prepared::Offline);
+    }
+    if only.is_empty() {
+        warn_of_records(cluster, to, &targets).await?;
+    }
+    Ok(Prepared::Existing)
 }
 
 /// Warns if an existing topic has records, as after an earlier copy.
@@ -125,70 +179,94 @@ async fn warn_of_records(cluster: &mut Cluster, topic: &str, partitions: &[Parti
     Ok(())
 }
 
-async fn find_partitioner(cluster: &mut Cluster, sources: &[Partition], count: usize) -> Result<Partitioner, Failure> {
-    let (starts, ends) = starts_and_ends(cluster, sources, cluster.settings().isolation).await?;
-    let tails =
-        ends.iter().map(|(partition, end)| (partition.clone(), starts[partition].max(end - SAMPLED_OFFSETS)..*end));
-    let mut sample = KeySample::new(count);
-    each_key(cluster, tails.collect(), |(_, index), key, _| sample.add(*index, key)).await?;
-    let (partitioner, reason) = sample.choose();
-    if let Some(reason) = reason {
-        eprintln!("klamm: {reason}; --partitioner chooses another");
-    }
-    Ok(partitioner)
+/// The earliest timestamp among the first records of the partitions. If they cannot be read, the scan will say why.
+async fn oldest_timestamp(cluster: &Cluster, cursor: &Cursor) -> Option<i64> {
+    let ranges = cursor.ranges().map(|(partition, range)| (partition.clone(), range)).collect();
+    let first_records = cluster.admin().first_records(ranges).await.ok()?;
+    first_records.into_values().map(|(_, timestamp)| timestamp).filter(|timestamp| *timestamp >= 0).min()
 }
 
-/// Without a partitioner, records keep their partitions.
-async fn copy(
-    cluster: &mut Cluster,
-    sources: &[Partition],
-    to: &str,
-    partitioner: Option<Partitioner>,
-) -> Result<(), Failure> {
-    let (starts, mut ends) = starts_and_ends(cluster, sources, cluster.settings().isolation).await?;
-    ends.retain(|partition, end| starts.get(partition).is_none_or(|start| start < end));
-    let total: i64 = ends.iter().map(|(partition, end)| end - starts.get(partition).copied().unwrap_or(0)).sum();
-    let progress = Progress::new(Some(total as u64));
-    let timestamps = TimestampCheck::for_topic(cluster, to).await;
-    let producer =
-        Producer::new(cluster, to).await?.on_wait(report_retries).partitioner(partitioner.unwrap_or_default());
-    let mut producer = producer.limit_bytes(cluster.admin().message_bytes_max(to).await);
-    let left: HashMap<Partition, i64> = ends.keys().map(|partition| (partition.clone(), starts[partition])).collect();
-    let mut reader = if left.is_empty() { None } else { Some(Reader::new(cluster, left).await?.on_wait(report_wait)) };
-    while let Some(reader) = reader.as_mut().filter(|_| !ends.is_empty()) {
-        let chunk = reader.next().await?;
-        let Some(end) = ends.get(&chunk.partition).copied() else { continue };
-        let mut records = Vec::new();
-        chunk.each(|offset, batch, record| {
-            if offset.0 >= end {
-                return ControlFlow::Break(());
+async fn copy(cluster: &Cluster, scan: &mut Scan, writer: Writer) -> Result<ExitCode, Failure> {
+    let offline = gaps::without_leader(scan.known_gaps());
+    let left_out: Vec<String> = offline.iter().map(|(_, index)| index.to_string()).collect();
+    offline.report(&format!("copy the records there later, with --only {}", left_out.join(",")));
+    let mut copier = Copier {
+        writer,
+        records: Vec::new(),
+        follows_compression: cluster.settings().compression == Compression::None,
+        progress: Progress::new(Some(scan.cursor().offsets_left())),
+    };
+    let limits = Limits { transaction_wait: cluster.settings().timeout, ..Limits::default() };
+    let verdict = scan.run(limits, &mut copier).await;
+    // Also after a failure, so that the count says what the target has.
+    let flushed = async {
+        copier.write_records().await?;
+        Ok::<_, Failure>(copier.writer.flush().await?)
+    };
+    let flushed = flushed.await;
+    let Copier { writer, progress, .. } = copier;
+    drop(progress);
+    eprintln!("klamm: copied {} to {}", plural(writer.sent(), "record"), writer.target.name());
+    let verdict = verdict?;
+    flushed?;
+    gaps::report(verdict.gaps().iter().filter(|gap| !offline.contains(&gap.partition)), "not copied");
+    Ok(if verdict == scan::Verdict::Complete { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
+}
+
+impl Copier {
+    async fn write_records(&mut self) -> Result<(), Failure> {
+        for record in self.records.drain(..) {
+            // Producers leave small batches uncompressed, so those do not switch the codec off.
+            if self.follows_compression && record.compression != Compression::None {
+                self.writer.set_compression(record.compression);
             }
-            let headers = record.headers.map(|(name, value)| (name.to_vec(), value.map(<[u8]>::to_vec)));
-            let key = record.key.map(<[u8]>::to_vec);
-            let value = record.value.map(<[u8]>::to_vec);
-            records.push((key, value, headers.collect::<Vec<_>>(), record.timestamp(batch).0));
-            ControlFlow::Continue(())
-        })?;
-        for (key, value, headers, timestamp) in &records {
-            let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref())).collect();
-            let key = key.as_deref();
-            let value = value.as_deref();
-            let message = Message {
-                key,
-                value,
-                headers: &[],
-                timestamp: *timestamp,
-                partition: partitioner.is_none().then_some(chunk.partition.1),
+            let headers: Vec<_> =
+                record.headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref())).collect();
+            let copy = write::Record {
+                key: record.key.as_deref(),
+                value: record.value.as_deref(),
+                headers: &headers,
+                timestamp: record.timestamp,
+                place: Place::Source(record.partition),
             };
-            timestamps.iter().for_each(|timestamps| timestamps.check(*timestamp));
-            producer.write_with_raw_headers(&message, &headers).await?;
+            self.writer.write(&copy).await?;
+            self.progress.add(1);
         }
-        progress.add(records.len() as u64);
-        if chunk.next_offset >= end {
-            ends.remove(&chunk.partition);
-        }
+        report_notes(&mut self.writer.target);
+        Ok(())
     }
-    producer.flush().await?;
-    eprintln!("klamm: copied {} to {to}", plural(producer.sent(), "record"));
-    Ok(())
+}
+
+impl Visitor for Copier {
+    type Item = CopiedRecord;
+    type Error = Failure;
+
+    fn examine(&mut self, record: &scan::Record<'_>) -> Result<Examined<CopiedRecord>, Failure> {
+        let stored = record.stored;
+        Ok(Examined::Match(CopiedRecord {
+            key: stored.key.map(<[u8]>::to_vec),
+            value: stored.value.map(<[u8]>::to_vec),
+            headers: stored.headers.map(|(name, value)| (name.to_vec(), value.map(<[u8]>::to_vec))).collect(),
+            timestamp: record.timestamp,
+            partition: record.partition.1,
+            compression: record.batch.attributes.compression().unwrap_or(Compression::None),
+        }))
+    }
+
+    fn take(&mut self, record: CopiedRecord) -> Result<(), Failure> {
+        self.records.push(record);
+        Ok(())
+    }
+
+    async fn checkpoint(&mut self, _: scan::Progress, _: &Cursor) -> Result<Flow, Failure> {
+        self.write_records().await.map(|()| Flow::Continue)
+    }
+
+    fn gap(&mut self, gap: &Gap) -> Result<Flow, Failure> {
+        gaps::stop_at_failure(gap)
+    }
+
+    fn waits(&mut self, wait: Wait<'_>) {
+        gaps::report_waiting(wait);
+    }
 }

@@ -54,11 +54,6 @@ impl Admin {
         }
     }
 
-    /// The `max.message.bytes` of a topic, if it is known.
-    pub async fn message_bytes_max(&self, topic: &str) -> Option<usize> {
-        self.topic_setting(topic, "max.message.bytes").await?.parse().ok()
-    }
-
     /// The value of a topic's setting; `None` if the topic does not exist, or the user may not see its settings.
     pub async fn topic_setting(&self, topic: &str, name: &str) -> Option<String> {
         let settings = self.topic_settings(&[topic]).await.ok()?.remove(topic)?.ok()?;

@@ -38,6 +38,8 @@ pub struct Reader {
     fetchers: JoinSet<()>,
     /// Partitions that no task fetches, because their leader is unknown.
     without_leader: BTreeSet<Partition>,
+    /// The result of the last lookup, until a leader fails. A lookup for each range would transfer the whole topic each time.
+    leaders: HashMap<Partition, i32>,
     /// When to look for their leaders again.
     retry_at: Instant,
     /// Set while that fails.
@@ -108,6 +110,7 @@ impl Reader {
             sender,
             fetchers: JoinSet::new(),
             without_leader: BTreeSet::new(),
+            leaders: HashMap::new(),
             retry_at: Instant::now(),
             search: None,
             on_wait: |_| {},
@@ -172,6 +175,7 @@ impl Reader {
                 }
                 Message::LeaderLost(partitions) => {
                     self.without_leader.extend(partitions);
+                    self.leaders.clear();
                     // The election of a new leader takes a moment.
                     self.retry_at = Instant::now() + RETRY_PAUSE;
                 }
@@ -201,6 +205,7 @@ impl Reader {
             self.search = None;
             return None;
         };
+        self.leaders.clear();
         let now = Instant::now();
         let deadline = began + self.router.timeout();
         let search = self.search.get_or_insert(Search { deadline, report_at: Some(now + QUIET_TIME) });
@@ -220,13 +225,15 @@ impl Reader {
 
     /// Looks up the leaders of partitions without one, and starts a fetch task for each leader.
     async fn start_fetchers(&mut self) -> Result<(), Error> {
-        let mut names: Vec<&str> = self.without_leader.iter().map(|(topic, _)| topic.as_str()).collect();
-        names.dedup();
+        if !self.without_leader.iter().all(|partition| self.leaders.contains_key(partition)) {
+            let mut names: Vec<&str> = self.without_leader.iter().map(|(topic, _)| topic.as_str()).collect();
+            names.dedup();
+            self.leaders = self.router.leaders(&names).await?;
+        }
         let mut by_leader: BTreeMap<i32, Ranges> = BTreeMap::new();
-        for (partition, leader) in self.router.leaders(&names).await? {
-            if self.without_leader.contains(&partition) {
-                let range = self.ranges[&partition].clone();
-                by_leader.entry(leader.max(-1)).or_default().insert(partition, range);
+        for partition in &self.without_leader {
+            if let Some(&leader) = self.leaders.get(partition) {
+                by_leader.entry(leader.max(-1)).or_default().insert(partition.clone(), self.ranges[partition].clone());
             }
         }
         let offline = by_leader.remove(&-1).unwrap_or_default();

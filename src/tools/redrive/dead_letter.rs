@@ -46,7 +46,7 @@ pub fn lacks_content(letter: &RecordView<'_>) -> bool {
 /// Whether the record at the origin of a dead letter without content can be the one that failed. Another one belongs to a new topic with
 /// the same name, or replaces a lost record. If the dead letter lacks the timestamp of its record, only later records are ruled out.
 pub fn can_be_origin(record_timestamp_ms: i64, letter: &RecordView<'_>, letter_timestamp_ms: i64) -> bool {
-    match text(letter, header::TIMESTAMP).and_then(|time| time.parse::<i64>().ok()) {
+    match original_timestamp(letter) {
         Some(original) => record_timestamp_ms == original,
         None => record_timestamp_ms <= letter_timestamp_ms.saturating_add(CLOCK_SKEW_MAX_MS),
     }
@@ -57,8 +57,7 @@ pub fn can_be_origin(record_timestamp_ms: i64, letter: &RecordView<'_>, letter_t
 /// The new record itself gets the current time. With the old one, retention could delete it before it is delivered.
 pub fn headers_to_send(record: &RecordView<'_>, timestamp_ms: i64) -> Vec<Header> {
     let rounds: u64 = text(record, header::REDRIVE_COUNT).and_then(|count| count.parse().ok()).unwrap_or(0);
-    let first_timestamp =
-        text(record, header::REDRIVE_TIMESTAMP).and_then(|time| time.parse().ok()).unwrap_or(timestamp_ms);
+    let first_timestamp = first_timestamp(record).unwrap_or(timestamp_ms);
     let added = [
         (header::REDRIVE_COUNT, rounds.saturating_add(1).to_string()),
         (header::REDRIVE_TIMESTAMP, first_timestamp.to_string()),
@@ -68,6 +67,16 @@ pub fn headers_to_send(record: &RecordView<'_>, timestamp_ms: i64) -> Vec<Header
     let own = record.headers.filter(|(name, _)| !describes_failure(name) && !is_added(name));
     let own = own.map(|(name, value)| (name.to_vec(), value.map(<[u8]>::to_vec)));
     own.chain(added.map(|(name, value)| (name.as_bytes().to_vec(), Some(value.into_bytes())))).collect()
+}
+
+/// The timestamp of the record of a dead letter, if the dead letter has it.
+pub fn original_timestamp(letter: &RecordView<'_>) -> Option<i64> {
+    text(letter, header::TIMESTAMP)?.parse().ok()
+}
+
+/// The timestamp that a record had before its first redrive; `None` if it was never sent again.
+pub fn first_timestamp(record: &RecordView<'_>) -> Option<i64> {
+    text(record, header::REDRIVE_TIMESTAMP)?.parse().ok()
 }
 
 /// Why the record of a dead letter has failed.

@@ -4,9 +4,12 @@
 //! * a run ends where its preview ended, so it sends nothing that the preview did not count;
 //! * progress is committed after the records were acknowledged, so an interrupted run can repeat a dead letter but never loses one;
 //! * progress is an offset, so a partition is sent only up to the first dead letter that must wait for a leader or a transaction;
-//! * a failed read stops the run. It never counts as a record that is gone or committed.
+//! * a failed read stops the run. It never counts as a record that is gone or committed;
+//! * a run sends each original once, and none that would undo a newer value in a compacted topic, unless it is forced.
 
 mod dead_letter;
+mod newer;
+mod originals;
 mod origins;
 mod outcome;
 mod progress;
@@ -21,8 +24,12 @@ pub use select::Selection;
 pub use send::Delivery;
 
 use crate::client::admin::{Admin, Commits};
-use crate::client::{self, Isolation, OffsetSpec, Partition, Router};
+use crate::client::{Isolation, OffsetSpec, Partition, Router};
+use crate::scan::Wait;
 use crate::wire::dead_letter_headers::REDRIVE_GROUP;
+use crate::write::{Note, SubjectLookup};
+use newer::LatestValues;
+use originals::Originals;
 use origins::Origins;
 use progress::Progress;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,10 +49,16 @@ pub struct Options<'a> {
     pub letters_max: usize,
     /// Of the conditions of all partitions together.
     pub weight_max: usize,
-    /// How long a read of dead letters waits for the client's quota.
-    pub quota_wait: Duration,
-    /// Called once for each read of dead letters that has to wait long for a leader.
-    pub on_wait: fn(&client::Error),
+    /// The keys of compacted targets, among which newer values are found. Each takes about 60 bytes.
+    pub keys_max: usize,
+    /// How long the preview waits for open transactions among the dead letters.
+    pub transaction_wait: Duration,
+    /// Called once for each reason why a read waits.
+    pub on_wait: fn(Wait<'_>),
+    /// The time of the start, in milliseconds since 1970.
+    pub now: i64,
+    /// Finds the subjects of a topic that dead letters are sent to instead of their origin.
+    pub subjects: Option<SubjectLookup>,
     /// Checks the user's permissions, if the router has other ones. Its error is an [`Error::Denied`].
     pub guard: Option<&'a Guard<'a>>,
 }
@@ -75,6 +88,9 @@ struct Scanner<'a> {
     admin: Admin,
     origins: Origins,
     targets: Targets,
+    /// Only of the current preview or run, like `originals`.
+    latest: LatestValues,
+    originals: Originals,
     /// The topics of origins that the user may not read.
     unchecked: BTreeSet<String>,
 }
@@ -82,15 +98,15 @@ struct Scanner<'a> {
 /// A partition of dead letters.
 struct SourcePartition {
     partition: Partition,
-    /// The offsets that can be read.
+    /// From the first offset to the high watermark.
     offsets: Range<i64>,
-    /// Whether an open transaction follows them.
-    has_open_transaction: bool,
     /// Where the redrive ends.
     end: i64,
     progress: Progress,
     /// The offsets of the dead letters whose records were found to be aborted. Their origins may be gone by the time of the run.
     aborted: BTreeSet<i64>,
+    /// The offsets of those that a preview has shown to have newer values.
+    superseded: BTreeSet<i64>,
     /// The topics that no longer exist. Their dead letters are left for a later run.
     missing: BTreeSet<String>,
 }
@@ -104,18 +120,17 @@ impl<'a> Redrive<'a> {
         commits: &Commits,
     ) -> Result<Redrive<'a>, Error> {
         let admin = Admin::new(options.router.clone());
-        let offsets = |spec, isolation| admin.offsets(partitions.iter().map(|key| (key.clone(), spec)), isolation);
-        let starts = offsets(OffsetSpec::Start, options.isolation).await?;
-        // In this order, new records do not look like an open transaction.
-        let high_watermarks = offsets(OffsetSpec::End, Isolation::ReadUncommitted).await?;
-        let ends: BTreeMap<Partition, i64> = offsets(OffsetSpec::End, options.isolation).await?.into_iter().collect();
+        let offsets =
+            |spec| admin.offsets(partitions.iter().map(|key| (key.clone(), spec)), Isolation::ReadUncommitted);
+        let starts = offsets(OffsetSpec::Start).await?;
+        let ends: BTreeMap<Partition, i64> = offsets(OffsetSpec::End).await?.into_iter().collect();
         let sources = ends.into_iter().map(|(partition, end)| SourcePartition {
             offsets: starts.get(&partition).copied().unwrap_or(0)..end,
-            has_open_transaction: high_watermarks.get(&partition).is_some_and(|high_watermark| end < *high_watermark),
             end,
             partition,
             progress: Progress::default(),
             aborted: BTreeSet::new(),
+            superseded: BTreeSet::new(),
             missing: BTreeSet::new(),
         });
         let scanner = Scanner {
@@ -124,6 +139,8 @@ impl<'a> Redrive<'a> {
             admin,
             origins: Origins::default(),
             targets: Targets::default(),
+            latest: LatestValues::default(),
+            originals: Originals::default(),
             unchecked: BTreeSet::new(),
         };
         let mut redrive = Redrive { scanner, sources: sources.collect() };
@@ -161,6 +178,16 @@ impl<'a> Redrive<'a> {
     /// The topics in which transactions were not checked, because the user may not read them. Aborted records from there are sent, too.
     pub fn unchecked_topics(&self) -> &BTreeSet<String> {
         &self.scanner.unchecked
+    }
+
+    /// What the targets have noted since the last call.
+    pub fn take_notes(&mut self) -> Vec<Note> {
+        self.scanner
+            .targets
+            .values_mut()
+            .filter_map(|target| target.topic.as_mut())
+            .flat_map(|topic| topic.take_notes())
+            .collect()
     }
 
     /// For each partition, the offset at which the redrive ends.

@@ -31,6 +31,8 @@ pub struct Letter {
     pub key: Option<Vec<u8>>,
     pub value: Option<Vec<u8>>,
     pub headers: Vec<Header>,
+    /// The timestamp of the record that has failed, as far as it is known.
+    pub(super) timestamp: i64,
 }
 
 impl Letter {
@@ -55,6 +57,11 @@ pub enum Reason {
     Gone,
     #[error("it has no headers that name its origin")]
     NoOrigin,
+    #[error("its key has a newer value in the compacted topic, or was deleted there, and it would undo that")]
+    Superseded,
+    /// Nothing is missing in the target, so this is no failure.
+    #[error("another dead letter of this run has the same original, which is sent once")]
+    Duplicate,
 }
 
 /// What a dead letter waits for.
@@ -62,7 +69,7 @@ pub enum Reason {
 pub enum Obstacle {
     /// Its origin or its target has no leader.
     NoLeader(Partition),
-    /// The transaction of its record is open, or follows one that is.
+    /// The transaction of its record, or of a newer value of its key, is open or follows one that is.
     OriginTransaction,
     /// An application writes dead letters in a transaction, which is open.
     OwnTransaction,
@@ -82,6 +89,9 @@ pub enum Error {
     TooManyMissing { offset: i64 },
     #[error("{0}")]
     Denied(String),
+    /// The redrive would do harm, or might. [`Selection::is_forced`](super::Selection::is_forced) overrides that.
+    #[error("{0}")]
+    Objection(String),
     #[error(transparent)]
     Request(#[from] client::Error),
     #[error("{cause}")]

@@ -16,6 +16,8 @@ pub struct Selection {
     pub(super) to: Option<String>,
     /// Whether those that an earlier run has sent are sent again.
     pub includes_sent: bool,
+    /// Whether the user has overridden all objections, also that to undoing newer values.
+    pub is_forced: bool,
 }
 
 /// The result of a selection for one dead letter.
@@ -34,7 +36,7 @@ impl Selection {
         if to == Some(topic) {
             return Err(Error::OwnTopic);
         }
-        Ok(Selection { conditions, filters, to: to.map(str::to_owned), includes_sent: false })
+        Ok(Selection { conditions, filters, to: to.map(str::to_owned), includes_sent: false, is_forced: false })
     }
 
     /// The [hints](Filter::hint) of its conditions.
@@ -72,6 +74,9 @@ impl Selection {
             key,
             value,
             headers,
+            timestamp: dead_letter::first_timestamp(content)
+                .or(dead_letter::original_timestamp(letter))
+                .unwrap_or(timestamp),
         })
     }
 }

@@ -2,9 +2,8 @@
 //!
 //! If the target later loses these records, the progress still counts them as sent. Only `--again` repeats them.
 
-use super::outcome::{Entry, Error, Letter, Outcome, Step};
+use super::outcome::{Entry, Error, Letter, Outcome, Reason, Step};
 use super::progress::except_topics;
-use super::scan::Budget;
 use super::{GROUP, Redrive, Scanner, SourcePartition};
 use crate::client::admin::{Admin, Commits, Committer};
 use crate::client::{self, Message, Producer, Router};
@@ -32,27 +31,30 @@ struct Sender<'a, F> {
 }
 
 impl Redrive<'_> {
-    /// Sends the selected dead letters, and returns their number. Calls `on_wait` with each at which a partition ends early.
+    /// Sends the selected dead letters, and returns their number. Calls `on_change` with each at which a partition ends early,
+    /// and with each whose key has got a newer value since the preview.
     pub async fn send(
         &mut self,
         delivery: Delivery<'_>,
         create_producer: impl AsyncFnMut(&str) -> Result<Producer, client::Error>,
-        mut on_wait: impl FnMut(Entry),
+        mut on_change: impl FnMut(Entry),
     ) -> Result<usize, Error> {
         // If the commit is refused, each attempt would send the same dead letters again.
         if let Some(source) = self.sources.first() {
             store(&delivery.router, source).await.map_err(Error::CannotStore)?;
         }
         let mut sender = Sender { delivery, create_producer, producers: BTreeMap::new(), sent: 0 };
-        let mut budget = Budget { letters: self.scanner.options.letters_max, deadline: None };
-        for source in &mut self.sources {
-            let mut from = self.scanner.first_offset(source);
-            while let Some(mut step) = self.scanner.next_step(source, from, &mut budget).await? {
-                sender.send_step(&self.scanner, source, &step).await?;
-                from = step.until;
-                step.entries.pop_if(|last| matches!(last.outcome, Outcome::Wait(_))).into_iter().for_each(&mut on_wait);
-            }
-        }
+        let send_step = async |scanner: &Scanner<'_>, source: &mut SourcePartition, step: Step| -> Result<(), Error> {
+            sender.send_step(scanner, source, &step).await?;
+            let is_news = |entry: &Entry| match entry.outcome {
+                Outcome::Wait(_) => true,
+                Outcome::Skip(Reason::Superseded) => !source.superseded.contains(&entry.offset),
+                Outcome::Send(_) | Outcome::Skip(_) | Outcome::MissingTopic(_) => false,
+            };
+            step.entries.into_iter().filter(is_news).for_each(&mut on_change);
+            Ok(())
+        };
+        self.each_step(None, send_step).await?;
         Ok(sender.sent)
     }
 }
@@ -95,7 +97,7 @@ impl<F: AsyncFnMut(&str) -> Result<Producer, client::Error>> Sender<'_, F> {
             let topic = &letter.topic;
             if !self.producers.contains_key(topic) {
                 let producer = (self.create_producer)(topic.as_str()).await?;
-                self.producers.insert(topic.clone(), producer.limit_bytes(scanner.targets[topic].bytes_max));
+                self.producers.insert(topic.clone(), producer.limit_bytes(scanner.targets[topic].bytes_max()));
             }
             let producer = self.producers.get_mut(topic).expect("the producer was just created");
             let message = Message {

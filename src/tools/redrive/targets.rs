@@ -5,11 +5,11 @@
 use super::outcome::{Error, Letter, Obstacle, Outcome, Reason, Step};
 use super::progress::except_topics;
 use super::{Access, Scanner, SourcePartition};
-use crate::client::admin::Admin;
 use crate::client::{self, Partition};
-use crate::record::{BatchBuilder, partition_of};
+use crate::record::BatchBuilder;
 use crate::types::{Offset, TimestampMs};
 use crate::wire::ErrorCode;
+use crate::write::{self, Place};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The topics that were looked up.
@@ -19,12 +19,10 @@ pub(super) type Targets = BTreeMap<String, Target>;
 #[derive(Default)]
 pub(super) struct Target {
     is_missing: bool,
-    /// 0 if the topic could not be described.
-    partitions: usize,
+    /// `None` if the topic could not be described.
+    pub(super) topic: Option<write::Target>,
     /// The partitions without a leader.
     offline: BTreeSet<i32>,
-    /// Its `max.message.bytes`, if that is known.
-    pub(super) bytes_max: Option<usize>,
 }
 
 impl Scanner<'_> {
@@ -36,10 +34,11 @@ impl Scanner<'_> {
             let topic = letter.topic.clone();
             self.options.check(Access::Write, &topic)?;
             if !self.targets.contains_key(&topic) {
-                self.targets.insert(topic.clone(), Target::look_up(&self.admin, &topic).await?);
+                let target = self.look_up_target(&topic).await?;
+                self.targets.insert(topic.clone(), target);
             }
-            let target = &self.targets[&topic];
-            letter.partition = target.partition_for(letter);
+            let target = self.targets.get_mut(&topic).expect("the target was just looked up");
+            letter.partition = target.partition_for(letter, self.options.now).await?;
             if target.is_missing && self.selection.to.is_none() {
                 if source.missing.insert(topic.clone())
                     && !source
@@ -58,40 +57,59 @@ impl Scanner<'_> {
         }
         Ok(())
     }
-}
 
-impl Target {
-    async fn look_up(admin: &Admin, topic: &str) -> Result<Target, client::Error> {
-        let partitions: Vec<Partition> = match admin.leaders([&(topic.to_owned(), 0)].into_iter()).await {
+    async fn look_up_target(&self, name: &str) -> Result<Target, client::Error> {
+        let options = write::Options {
+            is_forced: self.selection.is_forced,
+            is_read_denied: self.options.check(Access::Read, name).is_err(),
+            // A record that returns to its origin has been in that topic before, whatever its subject says.
+            subjects: self.selection.to.as_ref().and(self.options.subjects.clone()),
+            ..write::Options::default()
+        };
+        let topic = match write::Target::look_up(&self.admin, name, TimestampMs(self.options.now), options).await {
             // The preview counts its dead letters. The producer reports the error, unless the caller does so earlier.
             Err(client::Error::Refused(refused)) => {
                 let is_missing = refused.code == ErrorCode::UnknownTopicOrPartition.code();
                 return Ok(Target { is_missing, ..Target::default() });
             }
-            leaders => leaders?.into_keys().collect(),
+            topic => topic?,
         };
-        let offline = admin.offline(&partitions).await?.into_iter().map(|(_, index)| index).collect();
-        let bytes_max = admin.message_bytes_max(topic).await;
-        Ok(Target { is_missing: false, partitions: partitions.len(), offline, bytes_max })
+        let partitions: Vec<Partition> = (0..).take(topic.partitions()).map(|index| (name.to_owned(), index)).collect();
+        let offline = self.admin.offline(&partitions).await?.into_iter().map(|(_, index)| index).collect();
+        Ok(Target { is_missing: false, topic: Some(topic), offline })
+    }
+}
+
+impl Target {
+    /// Its `max.message.bytes`, if that is known.
+    pub(super) fn bytes_max(&self) -> Option<usize> {
+        self.topic.as_ref()?.bytes_max()
+    }
+
+    /// Whether it is known to keep only the latest value of each key.
+    pub(super) fn is_compacted(&self) -> bool {
+        self.topic.as_ref().and_then(write::Target::is_compacted) == Some(true)
     }
 
     /// The partition where a record has failed, that of its key, or one with a leader.
-    fn partition_for(&self, letter: &Letter) -> Option<i32> {
-        let count = i32::try_from(self.partitions).unwrap_or(i32::MAX);
-        // A new topic with the old name can have fewer partitions.
-        if count == 0 || letter.partition.is_some_and(|index| index < count) {
-            return letter.partition;
-        }
-        if let Some(key) = &letter.key {
-            return Some(partition_of(key, self.partitions).0);
-        }
-        let first = letter.origin.as_ref().map_or(0, |origin| origin.partition.1) % count;
-        (first..count).chain(0..first).find(|index| !self.offline.contains(index)).or(Some(first))
+    async fn partition_for(&mut self, letter: &Letter, now: i64) -> Result<Option<i32>, Error> {
+        let Some(topic) = &mut self.topic else { return Ok(letter.partition) };
+        let record = write::Record {
+            key: letter.key.as_deref(),
+            value: letter.value.as_deref(),
+            headers: &letter.header_slices(),
+            timestamp: now,
+            place: letter.partition.map_or(Place::ByKey, Place::Origin),
+        };
+        let chosen = topic.admit(&record).await.map_err(|objection| Error::Objection(objection.to_string()))?;
+        let count = i32::try_from(topic.partitions()).unwrap_or(i32::MAX);
+        let origin = letter.origin.as_ref().map_or(0, |origin| origin.partition.1);
+        Ok(chosen.or_else(|| next_online(origin, count, &self.offline)))
     }
 
     /// Whether a record fits, compressed if necessary.
     fn accepts_size(&self, letter: &Letter) -> bool {
-        self.bytes_max.is_none_or(|bytes_max| {
+        self.bytes_max().is_none_or(|bytes_max| {
             let mut batch = BatchBuilder::new(Offset::ZERO);
             batch.append_with_raw_headers(
                 TimestampMs(0),
@@ -104,23 +122,20 @@ impl Target {
     }
 }
 
+/// The partition for a record without a key: the first one with a leader, from the index of its origin on.
+fn next_online(origin: i32, count: i32, offline: &BTreeSet<i32>) -> Option<i32> {
+    let first = origin.checked_rem(count)?;
+    (first..count).chain(0..first).find(|index| !offline.contains(index)).or(Some(first))
+}
+
 #[cfg(test)]
 mod tests {
-    use super::super::dead_letter::Origin;
     use super::*;
 
     #[test]
-    fn a_record_goes_to_its_origin_or_by_its_key_and_otherwise_avoids_offline_partitions() {
-        let target = Target { partitions: 3, offline: [1, 2].into(), ..Target::default() };
-        let by_key = partition_of(b"k", 3).0;
-        for (partition, key, expected) in
-            [(Some(1), Some(b"k"), 1), (Some(4), Some(b"k"), by_key), (None, Some(b"k"), by_key), (Some(4), None, 0)]
-        {
-            let origin = Some(Origin { partition: ("t".into(), 4), offset: 0 });
-            let key = key.map(|key| key.to_vec());
-            let letter =
-                Letter { origin, failure: None, topic: "t".into(), partition, key, value: None, headers: Vec::new() };
-            assert_eq!(target.partition_for(&letter), Some(expected), "{partition:?}");
-        }
+    fn a_record_without_a_key_avoids_offline_partitions() {
+        assert_eq!(next_online(4, 3, &[].into()), Some(1));
+        assert_eq!(next_online(4, 3, &[1, 2].into()), Some(0));
+        assert_eq!(next_online(4, 3, &[0, 1, 2].into()), Some(1));
     }
 }

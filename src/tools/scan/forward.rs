@@ -46,8 +46,22 @@ impl<V: Visitor> Run<'_, V> {
     pub(super) async fn in_arrival_order(&mut self) -> Step<(), V> {
         let mut reader = self.reader(None);
         self.readable_ranges().into_iter().for_each(|(partition, range)| reader.add(partition, range));
+        self.take_all(&mut reader).await
+    }
+
+    pub(super) async fn by_partition(&mut self) -> Step<(), V> {
+        let mut reader = self.reader(lane::chunk_bytes(1));
+        for (partition, range) in self.readable_ranges() {
+            reader.add(partition, range);
+            self.take_all(&mut reader).await?;
+        }
+        Ok(())
+    }
+
+    /// Takes the matches among the records of a reader as they arrive.
+    async fn take_all(&mut self, reader: &mut Reader) -> Step<(), V> {
         while self.wanted() > 0
-            && let Some(piece) = self.next_piece(&mut reader).await?
+            && let Some(piece) = self.next_piece(reader).await?
         {
             match piece {
                 Piece::Skipped(partition, next) => self.scan.cursor.set_start(&partition, next),

@@ -82,6 +82,7 @@ impl<'a, V: Visitor> Run<'a, V> {
         }
         match self.scan.selection.order {
             Order::Arrival => self.in_arrival_order().await?,
+            Order::ByPartition => self.by_partition().await?,
             Order::OldestFirst => self.oldest_first().await?,
             Order::NewestFirst => self.newest_first().await?,
         }

@@ -34,6 +34,8 @@ pub struct Selection {
 pub enum Order {
     /// Forwards, as the leaders deliver them. Each match is taken right after it was examined, so nothing is buffered.
     Arrival,
+    /// The same, but one partition after the other, so that each scan has the same order.
+    ByPartition,
     /// Forwards, with the partitions merged by timestamp.
     OldestFirst,
     /// Backwards, with the partitions merged by timestamp.

@@ -10,14 +10,14 @@ pub trait Visitor {
     type Item;
     type Error;
 
-    /// Decodes and masks a record, and applies the conditions. Except in [`Order::Arrival`](super::Order::Arrival), a record may be
+    /// Decodes and masks a record, and applies the conditions. If partitions are merged by timestamp, a record may be
     /// examined twice, and a match may never be taken.
     fn examine(&mut self, record: &Record<'_>) -> Result<Examined<Self::Item>, Self::Error>;
 
     /// Receives the matches in the selected order.
     fn take(&mut self, item: Self::Item) -> Result<(), Self::Error>;
 
-    /// Called before the records of each response are examined, in arrival order also after them, and five times a second while the scan waits. It is the place to
+    /// Called before the records of each response are examined, without a merge by timestamp also after them, and five times a second while the scan waits. It is the place to
     /// check rights, pause for a quota and report progress. All matches that the cursor has passed were taken.
     fn checkpoint(&mut self, _: Progress, _: &Cursor) -> impl Future<Output = Result<Flow, Self::Error>> {
         async { Ok(Flow::Continue) }

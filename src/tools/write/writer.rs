@@ -2,6 +2,7 @@
 
 use super::{Objection, Record, Target};
 use crate::client::{self, Message, Producer};
+use crate::record::Compression;
 
 /// Why a record was not written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,6 +31,11 @@ impl Writer {
     /// The same, but leaves it to the broker to refuse a record that is too large.
     pub fn with_given_compression(target: Target, producer: Producer) -> Writer {
         Writer { producer: producer.limit_batch_bytes(target.bytes_max()), target }
+    }
+
+    /// See [`Producer::set_compression`].
+    pub fn set_compression(&mut self, compression: Compression) {
+        self.producer.set_compression(compression);
     }
 
     /// Buffers a record that the target [admits](Target::admit), and flushes the buffer if it is large enough.

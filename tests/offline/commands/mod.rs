@@ -12,6 +12,7 @@ mod outages;
 mod privacy;
 mod profiles;
 pub(crate) mod queues;
+mod reading;
 mod records;
 mod registries;
 mod schemas;

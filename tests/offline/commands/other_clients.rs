@@ -94,7 +94,8 @@ fn a_useless_result_comes_with_a_warning() {
         let said = shell.output(&format!("{line} 2>&1 >/dev/null"));
         assert!(said.contains(expected) && said.lines().count() == usize::from(!expected.is_empty()), "{line}: {said}");
     }
-    assert!(shell.output("klamm topic copy kept short cleanup.policy=delete 2>&1").contains("retention of"));
+    shell.fails("klamm topic copy kept short cleanup.policy=delete", 2, "retention of");
+    shell.output("klamm topic copy kept short cleanup.policy=delete --force");
 }
 
 #[test]

@@ -223,7 +223,7 @@ fn a_redrive_skips_aborted_records_and_waits_for_open_transactions() {
     wait_until("the marker is written", || shell.output(&format!("klamm consume {name} -e")).contains("open"));
     shell.output("klamm redrive dlq --to retry -y");
     shell.output("klamm redrive dlq --to retry --again --where value=aborted -X isolation.level=read_uncommitted -y");
-    assert_eq!(sent(), "other committed plain open committed aborted aborted ");
+    assert_eq!(sent(), "other committed plain open committed aborted ");
 }
 
 #[test]
@@ -234,8 +234,9 @@ fn a_redrive_warns_once_of_a_topic_whose_transactions_it_may_not_check() {
     ]);
     let shell = Shell::new(broker.address());
     shell.output("klamm topic create open hidden writable dlq retry -p 1; echo v | klamm produce writable -p 0");
-    for topic in ["open", "hidden", "writable", "deleted", "hidden"] {
-        let origin = format!("-H __dlq.errors.topic={topic} -H __dlq.errors.partition=0 -H __dlq.errors.offset=0");
+    for (topic, offset) in [("open", 0), ("hidden", 0), ("writable", 0), ("deleted", 0), ("hidden", 1)] {
+        let origin =
+            format!("-H __dlq.errors.topic={topic} -H __dlq.errors.partition=0 -H __dlq.errors.offset={offset}");
         shell.output(&format!("echo v | klamm produce dlq {origin}"));
     }
     shell.output("klamm acl create --user other --topic hidden --operation all");

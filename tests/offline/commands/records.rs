@@ -134,7 +134,7 @@ fn a_start_at_a_time_leaves_out_an_older_open_transaction() {
     shell.output("klamm topic alter t message.timestamp.after.max.ms=9000000000000");
     shell.output(r#"echo '{"value": "later", "ts": 4200000000000}' | klamm produce t -p 0 -J"#);
     let command = "klamm consume t --from 2100-01-01T00:00";
-    assert_eq!(shell.output(&format!("{command} -e")), "");
+    shell.fails(&format!("{command} -e"), 1, "left out: t-0 at offset 5, with records of other producers");
     let terminal = Terminal::open();
     let _consumer = shell.start(&format!("{command} -n 1 >{} 2>&1", terminal.path()));
     wait_until("the consumer has started", || terminal.shows("waiting behind"));

@@ -41,6 +41,8 @@ use std::time::{Duration, Instant};
 
 /// The dead letters of one redrive, at most.
 const LETTERS_MAX: usize = 10_000;
+/// The keys of compacted targets among which a redrive looks for newer values, in about 25 MB.
+const KEYS_MAX: usize = 400_000;
 /// Of the conditions of all partitions together.
 const WEIGHT_MAX: usize = 30 * Filter::WEIGHT_MAX;
 /// A preview ends after this time, and so does the wait for the group's coordinator.
@@ -119,7 +121,7 @@ fn preview(request: &PageRequest, topic: &str) -> Result<Preview, HttpError> {
     Ok(preview)
 }
 
-/// The redrive that the fields `where`, `to` and `again` select.
+/// The redrive that the fields `where`, `to`, `again` and `force` select.
 fn start<'a>(
     request: &PageRequest,
     topic: &str,
@@ -133,6 +135,7 @@ fn start<'a>(
     check_masks(request, topic, query)?;
     let to = target(query);
     let mut selection = Selection::new(topic, conditions, to).map_err(|error| http_error(request, error))?;
+    selection.is_forced = !query.get("force").is_empty();
     selection.includes_sent = !query.get("again").is_empty();
     if let Some(to) = to {
         topics::find(request, to, Operation::Write).map_err(|error| error.in_field("to"))?;
@@ -147,7 +150,10 @@ fn start<'a>(
         isolation: Isolation::ReadCommitted,
         letters_max: LETTERS_MAX,
         weight_max: WEIGHT_MAX,
-        quota_wait: BROKER_TIMEOUT,
+        keys_max: KEYS_MAX,
+        transaction_wait: Duration::ZERO,
+        now: request.now().0,
+        subjects: super::subjects::subject_lookup(request),
         on_wait: |_| {},
         guard: Some(guard),
     };
@@ -260,6 +266,7 @@ impl Page for Preview {
                 }
                 (select.field("to", "Target topic").value(query.get("to")).hint("where each failed").class("wide").text())
                 (select.field("again", "Include dead letters that were sent before").value(query.get("again")).checkbox())
+                (select.field("force", "Send even if that undoes newer values or does other harm").value(query.get("force")).checkbox())
                 button.secondary { "Preview" }
             }))
             @if !select.is_rejected() {
@@ -315,7 +322,7 @@ async fn try_redrive(submission: &Submission, topic: &str, page: &Address) -> Re
     let topic = topic.to_owned();
     let query = page.query.clone();
     let sent = submission.blocking(move |submission| run(submission, &topic, &query, &until)).await?;
-    Ok(page.with("again", "").with("sent", &sent.to_string()).to_string())
+    Ok(page.with("again", "").with("force", "").with("sent", &sent.to_string()).to_string())
 }
 
 fn run(submission: &Submission, topic: &str, query: &Fields, until: &[i64]) -> Result<usize, HttpError> {

@@ -25,6 +25,9 @@ pub(super) fn http_error(request: &PageRequest, error: Error) -> HttpError {
         Error::TooManyMissing { offset } => {
             HttpError::invalid("to", format!("Stopped at offset {offset}, because {error}."))
         }
+        Error::Objection(objection) => {
+            HttpError::invalid("force", format!("Stopped, because {objection}. To send anyway, tick this box."))
+        }
         Error::Denied(sentence) => HttpError::forbidden(sentence),
         Error::Request(client::Error::Refused(refused))
         | Error::Read { cause: client::Error::Refused(refused), .. }
