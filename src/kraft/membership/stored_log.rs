@@ -166,10 +166,8 @@ impl Files {
     }
 
     fn save_snapshot(&self, replay: &Replay) -> Result<(), storage::Error> {
-        let image = replay.image();
-        let epoch = image.position.epoch;
-        let control = replay.quorum_records();
-        self.snapshots.save(image.position, &SnapshotWriter::write(image, epoch, replay.last_time(), &control))
+        let end = replay.image().position;
+        self.snapshots.save(end, &SnapshotWriter::write_replay(replay, end.epoch, &replay.quorum_records()))
     }
 }
 

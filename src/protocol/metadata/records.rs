@@ -127,7 +127,8 @@ impl BrokerRegistrationChangeRecord {
 
 impl NoOpRecord {
     /// The record as Kafka writes it.
-    pub const EMPTY: NoOpRecord = NoOpRecord { cause: None, user: None, address: None, client_id: None };
+    pub const EMPTY: NoOpRecord =
+        NoOpRecord { cause: None, user: None, address: None, client_id: None, deleted_topics: Vec::new() };
 }
 
 impl PartitionChangeRecord {
@@ -352,6 +353,8 @@ records! {
         10001 => user: Option<String>;
         10002 => address: Option<String>;
         10003 => client_id: Option<String>;
+        /// In a snapshot: the last topics that the records which it replaces have deleted.
+        10004 => deleted_topics: Vec<TopicId>;
     }
 
     /// The state of a migration from ZooKeeper. Only logs that began before Kafka 4.0 contain it.

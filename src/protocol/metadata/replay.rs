@@ -95,7 +95,7 @@ impl Replay {
         std::mem::take(&mut self.is_changed).then(|| self.image.clone())
     }
 
-    /// The latest events since the snapshot.
+    /// The latest events since the snapshot, and the last deleted topics.
     pub fn timeline(&self) -> &Timeline {
         &self.timeline
     }
@@ -143,7 +143,7 @@ impl Replay {
     pub fn snapshot(&mut self, end: OffsetAndEpoch, bytes: &[u8]) -> Result<(), ReplayError> {
         self.batches(bytes)?;
         self.image.position = end;
-        self.timeline = Timeline::default();
+        self.timeline.clear_events();
         Ok(())
     }
 

@@ -6,7 +6,7 @@
 
 use super::control::ControlRecord;
 use super::records::MetadataRecord;
-use crate::metadata::ClusterImage;
+use crate::metadata::{ClusterImage, Replay};
 use crate::record::{BatchBuilder, BatchView};
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use kafka_protocol::messages::SnapshotFooterRecord;
@@ -34,6 +34,15 @@ impl SnapshotWriter {
     pub fn write(image: &ClusterImage, epoch: LeaderEpoch, now: TimestampMs, control: &[ControlRecord]) -> Vec<u8> {
         let mut writer = SnapshotWriter::new(epoch, now, control);
         writer.add(image.metadata_version(), image.records());
+        writer.finish()
+    }
+
+    /// The complete snapshot that replaces the records of a replay: its image, and the last deleted topics.
+    pub fn write_replay(replay: &Replay, epoch: LeaderEpoch, control: &[ControlRecord]) -> Vec<u8> {
+        let image = replay.image();
+        let mut writer = SnapshotWriter::new(epoch, replay.last_time(), control);
+        writer.add(image.metadata_version(), image.records());
+        writer.add(image.metadata_version(), replay.timeline().deletions_record(image).map(|record| (None, record)));
         writer.finish()
     }
 

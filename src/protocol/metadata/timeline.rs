@@ -2,6 +2,7 @@
 //!
 //! Invariants:
 //! * events follow from the batches of the metadata log, so all nodes have the same ones. A snapshot has none;
+//! * a snapshot lists the last deleted topics, since a node that was stopped must tell a deletion from metadata that was lost;
 //! * the number of events and the size of each are limited.
 //!
 //! `Replay` records the events, and the console shows them.
@@ -15,6 +16,8 @@ use std::sync::Arc;
 
 /// Older events are dropped.
 const EVENTS_MAX: usize = 1000;
+/// Earlier deletions are forgotten. Each takes 16 bytes in a snapshot.
+const DELETED_TOPICS_MAX: usize = 10_000;
 /// The settings that one event names. It only counts further ones, and those with longer names.
 const SETTINGS_MAX: usize = 20;
 const NAME_BYTES_MAX: usize = 255;
@@ -97,6 +100,17 @@ impl Timeline {
         self.deleted_topics.contains(&topic)
     }
 
+    /// The record by which a snapshot of `image` keeps the deleted topics; `None` if there are none.
+    pub(super) fn deletions_record(&self, image: &ClusterImage) -> Option<MetadataRecord> {
+        let deleted_topics =
+            Vec::from_iter(self.deleted_topics.iter().copied().filter(|id| image.topic_by_id(*id).is_none()));
+        (!deleted_topics.is_empty()).then(|| NoOpRecord { deleted_topics, ..NoOpRecord::EMPTY }.into())
+    }
+
+    pub(super) fn clear_events(&mut self) {
+        self.events = Arc::default();
+    }
+
     /// Adds the events of a batch with this timestamp.
     pub(super) fn add(&mut self, timestamp: TimestampMs, batch: BatchEvents) {
         let time = (timestamp.0 > 0).then_some(timestamp);
@@ -104,7 +118,7 @@ impl Timeline {
         if !deleted_topics.is_empty() {
             let all = Arc::make_mut(&mut self.deleted_topics);
             all.extend(deleted_topics);
-            all.drain(..all.len().saturating_sub(EVENTS_MAX));
+            all.drain(..all.len().saturating_sub(DELETED_TOPICS_MAX));
         }
         let note = note.unwrap_or(NoOpRecord::EMPTY);
         if settings != ChangedSettings::default() {
@@ -194,6 +208,9 @@ impl BatchEvents {
             MetadataRecord::RemoveTopic(topic) => self.deleted_topics.push(topic.topic_id),
             MetadataRecord::Config(setting) => self.add_setting(setting),
             MetadataRecord::PartitionChange(change) => self.add_partition(image, change),
+            MetadataRecord::NoOp(note) if !note.deleted_topics.is_empty() => {
+                self.deleted_topics.extend(&note.deleted_topics)
+            }
             MetadataRecord::NoOp(note) if *note != NoOpRecord::EMPTY => self.note = Some(note.clone()),
             _ => {}
         }

@@ -3,6 +3,7 @@
 mod capacity;
 mod generator;
 mod memory;
+mod stopped_node;
 
 use crate::support::batch::Batch;
 use crate::support::cluster::Node;

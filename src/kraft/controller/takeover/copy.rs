@@ -122,7 +122,7 @@ impl LogCopy {
         if self.parts.len() < PARTS_MAX || high_watermark < end.offset || replay.has_open_transaction() {
             return Ok(Vec::new());
         }
-        let snapshot = SnapshotWriter::write(replay.image(), end.epoch, replay.last_time(), &replay.quorum_records());
+        let snapshot = SnapshotWriter::write_replay(replay, end.epoch, &replay.quorum_records());
         self.restart(end, snapshot.into())
     }
 }

@@ -93,7 +93,7 @@ impl State {
         let (image, time) = (self.replay.image(), self.replay.last_time());
         let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
         let epoch = self.applied.map_or(image.position.epoch, |applied| epoch_of(&applied));
-        let bytes = SnapshotWriter::write(image, epoch, time, &snapshot_header(&meta, time, self.ending));
+        let bytes = SnapshotWriter::write_replay(&self.replay, epoch, &snapshot_header(&meta, time, self.ending));
         Snapshot { meta, snapshot: SnapshotFile { end: image.position, bytes } }
     }
 }

@@ -89,9 +89,29 @@ fn batch(values: &[&[u8]]) -> Vec<u8> {
 
 /// A `TopicRecord` for topic `t`.
 const TOPIC: &[u8] = &[1, 2, 0, 2, b't', 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9, 0];
+/// A `RemoveTopicRecord` for it.
+const REMOVE_TOPIC: &[u8] = &[1, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9, 0];
 const BEGIN: &[u8] = &[1, 23, 0, 0];
 const END: &[u8] = &[1, 24, 0, 0];
 const ABORT: &[u8] = &[1, 25, 0, 0];
+
+#[test]
+fn snapshots_keep_a_deletion_until_the_topic_is_restored() {
+    let through_snapshot = |from: &Replay| {
+        let (end, mut restored) = (from.image().position, replay());
+        restored.snapshot(end, &SnapshotWriter::write_replay(from, end.epoch, &from.quorum_records())).unwrap();
+        restored
+    };
+    let mut deleted = replay();
+    deleted.batches(&batch(&[TOPIC])).unwrap();
+    let id = deleted.image().topic("t").unwrap().id;
+    deleted.batches(&batch(&[REMOVE_TOPIC])).unwrap();
+    let mut later = through_snapshot(&through_snapshot(&deleted));
+    assert!(later.timeline().has_deleted(id));
+    assert_eq!((later.image(), later.timeline().events().count()), (deleted.image(), 0));
+    later.batches(&batch(&[TOPIC])).unwrap();
+    assert!(!through_snapshot(&later).timeline().has_deleted(id));
+}
 
 #[test]
 fn a_metadata_transaction_takes_effect_when_it_ends_kip_868() {
