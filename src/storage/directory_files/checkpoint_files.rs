@@ -4,7 +4,8 @@
 //! * a file is replaced durably, and only if its contents change;
 //! * as in Kafka, a file that is damaged counts as missing; logs are then read from the start, or compacted from the start;
 //! * the file of log starts exists before that of recovery points has a checksum. So its loss is noticed, and the log starts are then
-//!   taken from the leader epochs.
+//!   taken from the leader epochs;
+//! * so does the file of undated ends. After its loss, no time index is trusted until the batches have confirmed it.
 //!
 //! Source: Kafka's `LogManager.checkpointLogRecoveryOffsets`.
 
@@ -122,6 +123,7 @@ pub(crate) struct CheckpointFiles {
     /// `false` if that file is missing or empty. If only the line of a log is missing, its recovery point is 0.
     pub(crate) has_recovery_points: bool,
     pub(crate) log_starts_file: LogStartsFile,
+    has_undated_file: bool,
     /// A file has no checksum yet, or is damaged, so all of them are written at the next checkpoint.
     is_outdated: bool,
     /// The recovery points had no checksum when they were read, so another program has last written the logs, or a person that file.
@@ -160,6 +162,7 @@ impl CheckpointFiles {
                 }
             }
             LOG_STARTS => self.log_starts_file = LogStartsFile::Written,
+            UNDATED_ENDS => self.has_undated_file = true,
             _ => {}
         }
         offsets.iter().for_each(|(name, offset)| _ = self.set_line(file, name, Some(*offset)));
@@ -169,8 +172,15 @@ impl CheckpointFiles {
         self.is_outdated = true;
         match file.name {
             LOG_STARTS => self.log_starts_file = LogStartsFile::Lost,
-            UNDATED_ENDS => self.partitions.values_mut().for_each(|lines| lines.undated_end = Some(ALL_UNDATED)),
+            UNDATED_ENDS => self.require_undated_file(),
             _ => {}
+        }
+    }
+
+    /// Lists all logs as undated if that file could not be read. Only a directory of the current format must have it.
+    pub(crate) fn require_undated_file(&mut self) {
+        if !self.has_undated_file {
+            self.partitions.values_mut().for_each(|lines| lines.undated_end = Some(ALL_UNDATED));
         }
     }
 
@@ -194,6 +204,9 @@ impl CheckpointFiles {
             && now.log_starts_file != LogStartsFile::Lost
         {
             self.create_log_starts(disk, directory)?;
+        }
+        if has_partitions {
+            self.create_undated_file(disk, directory)?;
         }
         let has_lost_starts = self.log_starts_file == LogStartsFile::Lost;
         for file in now.written_files() {
@@ -231,6 +244,14 @@ impl CheckpointFiles {
     fn create_log_starts(&mut self, disk: &Disk, directory: &Path) -> Result<(), Error> {
         self.write(disk, directory, File::named(LOG_STARTS))?;
         self.log_starts_file = LogStartsFile::Written;
+        Ok(())
+    }
+
+    fn create_undated_file(&mut self, disk: &Disk, directory: &Path) -> Result<(), Error> {
+        if !self.has_undated_file {
+            self.write(disk, directory, File::named(UNDATED_ENDS))?;
+            self.has_undated_file = true;
+        }
         Ok(())
     }
 
@@ -317,10 +338,11 @@ impl CheckpointFiles {
         directory: &Path,
         changed: &[(&TopicPartition, Lines)],
     ) -> Result<(), Error> {
-        if self.log_starts_file == LogStartsFile::Unwritten
-            && changed.iter().any(|(_, lines)| lines.recovery_point.is_some())
-        {
-            self.create_log_starts(disk, directory)?;
+        if changed.iter().any(|(_, lines)| lines.recovery_point.is_some()) {
+            if self.log_starts_file == LogStartsFile::Unwritten {
+                self.create_log_starts(disk, directory)?;
+            }
+            self.create_undated_file(disk, directory)?;
         }
         let removed = Vec::from_iter(self.removed.iter().cloned());
         for file in self.written_files() {

@@ -89,7 +89,11 @@ impl Import {
 
     /// Reads the checkpoint files that hold.
     pub(crate) fn checkpoints(&self) -> Result<CheckpointFiles, Error> {
-        CheckpointFiles::read(&self.directory, &self.outdated)
+        let mut files = CheckpointFiles::read(&self.directory, &self.outdated)?;
+        if !self.is_needed {
+            files.require_undated_file();
+        }
+        Ok(files)
     }
 
     /// Reads one of them, and fails if it is damaged.

@@ -210,6 +210,8 @@ fn a_search_after_a_start_reads_only_the_segments_of_earlier_releases() {
     assert_eq!(read_by_a_search(), 1);
     fs::write(disk.root.path().join("klamm.undated"), "0\n2\n__klamm_checksum -1 0\norders 0 0\n").unwrap();
     assert_eq!(read_by_a_search(), 18, "the file is damaged");
+    fs::remove_file(disk.root.path().join("klamm.undated")).unwrap();
+    assert_eq!(read_by_a_search(), 18, "the file is lost");
 }
 
 #[test]

@@ -190,10 +190,11 @@ fn files(data: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 /// Kinds of files, by the end of their path.
-const KINDS: [&str; 18] = [
+const KINDS: [&str; 19] = [
     "meta.properties",
     "klamm.boot",
     "klamm.durable",
+    "klamm.undated",
     ".kafka_cleanshutdown",
     ".lock",
     ".ballast",
