@@ -1,6 +1,6 @@
 //! Projects the [measurements](Capacity) of the brokers into the future, for `klamm cluster capacity` and the console.
 //!
-//! Invariant: a topic whose growth is unknown counts with its present size, and never supports the claim that there is enough room.
+//! The forecast keeps a topic of unknown growth at its present size. If such topics are large, it says unknown instead of never.
 
 use crate::client::Error;
 use crate::client::admin::{Admin, Partial, ask_each};

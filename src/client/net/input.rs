@@ -272,7 +272,7 @@ impl Input {
     }
 
     /// The deadline for more bytes of the incomplete frame, which applies if other connections wait for the budget. `None` if no frame is
-    /// incomplete. A fast beginning earns no long pause.
+    /// incomplete. Bytes that arrived early do not postpone it, because a client that then stalls would keep their memory.
     pub fn more_due_at(&self) -> Option<Instant> {
         let is_arriving = self.charge.is_some() && matches!(self.frame(0), Ok(None));
         let held = (self.end - self.start) as u64;

@@ -83,7 +83,7 @@ impl MissedRecords {
     }
 
     async fn check(&self, admin: &Admin, positions: Vec<Position>, shortened: &BTreeSet<String>, now: TimestampMs) {
-        let wanted = HashSet::<_>::from_iter(positions.iter().map(|position| partition_key(&position.partition)));
+        let wanted = Vec::from_iter(positions.iter().map(|position| partition_key(&position.partition)));
         let starts = admin.known_starts(wanted).await;
         for Position { group, active_at, partition, committed } in positions {
             // Many clients do not commit past the marker that ends a transaction.

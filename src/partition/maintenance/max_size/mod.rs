@@ -48,13 +48,7 @@ impl Maintenance {
         let free_bytes = usage.free_bytes.saturating_add(usage.leaving_bytes);
         let sizes = Sizes { max_bytes: usage.max_bytes, used_bytes: usage.bytes, free_bytes };
         let reached_bytes = record.thresholds.reached_bytes();
-        // What the directory has reached on a larger disk does not fit this one. Some file systems report a size that varies.
-        if usage.disk_bytes < record.disk_bytes / 10 * 9 {
-            record.thresholds = Thresholds::default();
-            record.disk_bytes = 0;
-        }
-        record.disk_bytes = record.disk_bytes.max(usage.disk_bytes);
-        record.thresholds = record.thresholds.next(&sizes);
+        update_thresholds(&mut record, &sizes, usage.disk_bytes);
         let limit_bytes = record.thresholds.limit_bytes(&sizes);
         let survey = Survey::new(&self.partitions, &usage, limit_bytes / 100 * ORDINARY_MAX);
         let spared_bytes = usage.bytes.saturating_sub(survey.removable.bytes() + survey.preallocated_bytes());
@@ -207,6 +201,16 @@ impl Maintenance {
         let free_bytes_min = free_bytes.saturating_sub(room_bytes).min(WATCHED_FREE_MAX * percent);
         self.partitions.reserve.size_limit().allow_growth(room_bytes, free_bytes_min);
     }
+}
+
+fn update_thresholds(record: &mut SizeRecord, sizes: &Sizes, disk_bytes: u64) {
+    // What the directory has reached on a larger disk does not fit this one. Some file systems report a size that varies.
+    if disk_bytes < record.disk_bytes / 10 * 9 {
+        record.thresholds = Thresholds::default();
+        record.disk_bytes = 0;
+    }
+    record.disk_bytes = record.disk_bytes.max(disk_bytes);
+    record.thresholds = record.thresholds.next(sizes);
 }
 
 fn log_changes(previous: Option<&SizeReport>, report: &SizeReport) {

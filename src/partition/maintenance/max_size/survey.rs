@@ -53,7 +53,8 @@ impl Survey {
         survey.removable.large_bytes = large_bytes;
         let hosted = partitions.hosted();
         hosted.topics().for_each(|topic| survey.add_topic(partitions, usage, topic));
-        // Those records will be removable soon. Until then, producers wait, because a topic that is kept longer is worth more.
+        // An ordinary topic can be large by records that a transaction or a bucket holds back. They can go once that has ended, so
+        // producers wait for it, and the topics with a longer retention are spared.
         let must_wait = survey.ordinary_spared_bytes > large_bytes;
         for (topic, offer) in hosted.topics().zip(&mut survey.removable.topics) {
             survey.has_long_retention |= offer.is_kept_longer && offer.bytes > 0;
