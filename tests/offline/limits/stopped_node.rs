@@ -13,6 +13,7 @@ fn names_in(directory: &Path) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "makes 4,100 changes of the metadata; `.ci/long rounds` runs it"]
 fn a_deletion_frees_its_space_although_a_snapshot_has_replaced_its_record() {
     let cluster = Cluster::combined().on_all(COMBINED_SETTINGS);
     let [one, two, mut three] = concurrently([1, 2, 3].map(|id| limited(cluster.node(id))), Node::start);

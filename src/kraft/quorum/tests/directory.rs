@@ -31,6 +31,21 @@ async fn snapshots_limit_the_log_and_a_restart_begins_with_the_newest_one() {
 }
 
 #[tokio::test]
+async fn a_deletion_is_known_after_a_snapshot_has_replaced_its_record() {
+    let directory = tempfile::tempdir().unwrap();
+    let quorum = Quorum::open_retaining(directory.path(), config(), SMALL, PeerSettings::default()).await.unwrap();
+    let topic_id = TopicId(Uuid::from_u128(1));
+    create(&quorum, [1]).await;
+    propose(&quorum, vec![RemoveTopicRecord { topic_id }.into()]).await.unwrap();
+    create(&quorum, 2..40).await;
+    let mut metrics = quorum.0.node.raft.metrics();
+    let replaced = metrics.wait_until(|metrics| metrics.purged.is_some());
+    tokio::time::timeout(Duration::from_secs(10), replaced).await.unwrap().unwrap();
+    quorum.shutdown().await;
+    assert!(open(directory.path()).await.published().timeline().has_deleted(topic_id));
+}
+
+#[tokio::test]
 async fn a_few_large_entries_trigger_a_snapshot_too() {
     let directory = tempfile::tempdir().unwrap();
     let retention = Retention { snapshot_every: 1_000_000, snapshot_bytes: 10_000, entries_kept: 0, ..SMALL };
