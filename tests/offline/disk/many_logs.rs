@@ -104,6 +104,9 @@ fn logs_are_synced_one_by_one_only_after_a_sync_of_the_file_system_has_failed() 
         append(&logs, 0);
         logs.iter().for_each(|log| _ = log.flush().unwrap());
         assert!(were_single());
+        // The first checkpoint creates the directory's own files, whose syncs would count too.
+        directory.checkpoint(&logs).unwrap();
+        were_single();
         move_recovery_points(&logs);
         assert_eq!(were_single(), fails || is_old_kernel());
         append(&logs, 1);
