@@ -9,6 +9,7 @@ mod adoption;
 mod cluster_commands;
 mod command_line;
 mod commands;
+mod complete;
 mod connections;
 mod console;
 mod controller;
