@@ -10,7 +10,7 @@ pub mod config {
     pub use klamm_config::{
         AuthorizerConfig, BrokerConfig, Check, CleanerLimits, Compaction, Disposition, Flags, GROUP_SETTINGS, HostPort,
         LogConfig, NATIVE_KEYS, Password, Setting, Store, SyncMode, TOPIC_SETTINGS, Update, Visibility,
-        broker_settings, is_fixed_at_start,
+        broker_settings, example_keys, is_fixed_at_start,
     };
 }
 

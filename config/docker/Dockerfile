@@ -6,6 +6,7 @@ WORKDIR /source
 COPY Cargo.toml Cargo.lock ./
 COPY benches benches
 COPY src src
+COPY config/klamm.toml config/
 # For `klamm --version`: --build-arg KLAMM_COMMIT=$(git rev-parse --short HEAD)
 ARG KLAMM_COMMIT
 RUN cargo build --profile dist --locked

@@ -32,6 +32,7 @@ pub use dynamic::describe::{
     listener_entries, topic_entries,
 };
 pub use dynamic::listener_stores::listener_of_store;
+pub use dynamic::origins::{NativeEntry, Origin, native_entries, origin};
 pub use dynamic::stored::{DynamicLevel, DynamicSettings};
 pub use dynamic::{DynamicConfigError, broker_list_default, is_fixed_at_start};
 pub use error::{Error, Warning};
@@ -74,6 +75,7 @@ pub use sources::references::Providers;
 pub use sources::text::{read as read_text, read_standard_input};
 pub use tables::broker_table::all as broker_settings;
 pub use tables::check::Check;
+pub use tables::example_keys::{ExampleKey, example_keys};
 pub use tables::first_offset::FirstOffset;
 pub use tables::group_table::{
     SETTINGS as GROUP_SETTINGS, check as check_group_configs, check_anywhere as check_group_config_anywhere,

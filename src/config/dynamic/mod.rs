@@ -13,6 +13,7 @@ pub(super) mod client_metrics;
 pub(super) mod describe;
 mod java_pattern;
 pub(super) mod listener_stores;
+pub(super) mod origins;
 mod reload;
 pub(super) mod stored;
 mod tiering;

@@ -140,7 +140,7 @@ impl Environment {
             if let Some((_, key)) = keys.iter().find(|(known, _)| known == name) {
                 let shown = if key.is_sensitive() { "[hidden]" } else { value };
                 let place = Place::Variable(format!("{name}={shown}"));
-                native.set_string(key, value).map_err(|message| Error::At { place, message })?;
+                native.set_string(key, value, &place).map_err(|message| Error::At { place, message })?;
             } else if let Some((known, _)) = keys.iter().find(|(known, _)| strsim::damerau_levenshtein(name, known) < 3)
             {
                 let message = format!("ignored: did you mean {known}?");

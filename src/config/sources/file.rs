@@ -189,7 +189,8 @@ impl TomlFile<'_> {
                         "the reference has an empty value, so the console has no password: fill in the secret".into();
                     file.warnings.push(Warning { place: self.place(value.span(), &path), message });
                 }
-                let set = set.and_then(|text| file.native.set(known.section, known.key, &text));
+                let place = self.place(value.span(), &path);
+                let set = set.and_then(|text| file.native.set(known.section, known.key, &text, &place));
                 set.map_err(|message| self.error(value.span(), &path, message))?;
             }
         }

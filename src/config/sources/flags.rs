@@ -94,7 +94,7 @@ impl Flags {
         for (section, key, text) in flags {
             let Some(text) = text else { continue };
             let place = Place::Flag(format!("--{section}-{key} {text}"));
-            native.set(section, key, text).map_err(|message| Error::At { place, message })?;
+            native.set(section, key, text, &place).map_err(|message| Error::At { place, message })?;
         }
         Ok(())
     }

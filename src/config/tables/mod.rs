@@ -2,6 +2,7 @@
 
 pub(super) mod broker_table;
 pub(super) mod check;
+pub(super) mod example_keys;
 pub(super) mod first_offset;
 pub(super) mod group_table;
 pub(super) mod names;

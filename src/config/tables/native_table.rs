@@ -5,6 +5,7 @@
 use super::broker_table::setting;
 use super::setting::Setting;
 use super::units;
+use crate::error::Place;
 use crate::model::admin::{AdminConfig, PartitionMetrics};
 use crate::model::broker::SyncMode;
 use crate::model::compression::CompressedBatches;
@@ -43,9 +44,9 @@ pub(crate) struct Native {
     pub(crate) texts: NativeTexts,
 }
 
-/// The texts that were set, by `section.key`, so that a reload can name the keys that have changed. Some are secrets.
+/// The texts that were set, with their places, by `section.key`. A reload names the keys that have changed. Some are secrets.
 #[derive(Clone, Debug, Default, Eq)]
-pub(crate) struct NativeTexts(BTreeMap<String, Password>);
+pub(crate) struct NativeTexts(BTreeMap<String, (Password, Place)>);
 
 /// Two spellings of a configuration are the same configuration.
 impl PartialEq for NativeTexts {
@@ -59,7 +60,13 @@ impl NativeTexts {
     pub(crate) fn changed(&self, other: &NativeTexts) -> Vec<&'static str> {
         static NAMES: LazyLock<Vec<String>> =
             LazyLock::new(|| KEYS.iter().map(|key| format!("{}.{}", key.section, key.key)).collect());
-        NAMES.iter().filter(|name| self.0.get(*name) != other.0.get(*name)).map(String::as_str).collect()
+        let differs = |name: &&str| self.get(name).map(|(text, _)| text) != other.get(name).map(|(text, _)| text);
+        NAMES.iter().map(String::as_str).filter(differs).collect()
+    }
+
+    /// The text of `section.key`, and where it was set.
+    pub(crate) fn get(&self, name: &str) -> Option<(&str, &Place)> {
+        self.0.get(name).map(|(Password(text), place)| (text.as_str(), place))
     }
 }
 
@@ -91,7 +98,7 @@ impl Native {
     ///
     /// # Errors
     /// What to write instead.
-    pub(crate) fn set_string(&mut self, key: &NativeKey, text: &str) -> Result<(), String> {
+    pub(crate) fn set_string(&mut self, key: &NativeKey, text: &str, place: &Place) -> Result<(), String> {
         let value = match text.parse() {
             Ok(truth) if key.form == Form::Truth => DeValue::Boolean(truth),
             // An empty variable only means something for text keys. Others keep their defaults.
@@ -99,7 +106,7 @@ impl Native {
             _ => DeValue::String(text.into()),
         };
         match key.string(&value)? {
-            Some(text) => self.set(key.section, key.key, &text),
+            Some(text) => self.set(key.section, key.key, &text, place),
             None => Ok(()),
         }
     }
@@ -108,8 +115,8 @@ impl Native {
     ///
     /// # Errors
     /// What to write instead.
-    pub(crate) fn set(&mut self, section: &str, key: &str, text: &str) -> Result<(), String> {
-        self.texts.0.insert(format!("{section}.{key}"), Password(text.into()));
+    pub(crate) fn set(&mut self, section: &str, key: &str, text: &str, place: &Place) -> Result<(), String> {
+        self.texts.0.insert(format!("{section}.{key}"), (Password(text.into()), place.clone()));
         match (section, key) {
             ("admin", "listen") => {
                 self.admin.listen = if text.is_empty() { None } else { Some(HostPort::parse(text)?) };

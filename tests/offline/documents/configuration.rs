@@ -2,7 +2,7 @@
 
 use klamm::internal::config::{
     Check, Disposition, GROUP_SETTINGS, NATIVE_KEYS, Setting, TOPIC_SETTINGS, Update, Visibility, broker_settings,
-    is_fixed_at_start,
+    example_keys, is_fixed_at_start,
 };
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -247,42 +247,6 @@ pub fn configuration_document() -> String {
     settings_by_reason(&mut document, IGNORED_START, Disposition::Ignored);
     settings_by_reason(&mut document, REFUSED_START, Disposition::Refused);
     document
-}
-
-/// A key in `config/klamm.toml`, with the comment above it.
-struct ExampleKey {
-    /// With its brackets.
-    section: &'static str,
-    name: &'static str,
-    default: &'static str,
-    kafka_name: Option<String>,
-    description: String,
-}
-
-fn example_keys() -> Vec<ExampleKey> {
-    let mut keys = Vec::new();
-    let mut section = "";
-    let mut comment = Vec::new();
-    for line in include_str!("../../../config/klamm.toml").lines() {
-        if let Some(words) = line.strip_prefix("# ") {
-            comment.push(words);
-            continue;
-        }
-        let whole = std::mem::take(&mut comment).join(" ");
-        if line.starts_with('[') {
-            section = line;
-        } else if let Some((name, default)) = line.split_once(" = ") {
-            let parts = whole.strip_suffix(").").and_then(|rest| rest.rsplit_once(" (Kafka: "));
-            keys.push(ExampleKey {
-                section,
-                name: name.trim_start_matches('#'),
-                default: default.trim_matches('"'),
-                kafka_name: parts.map(|(_, kafka_name)| kafka_name.to_owned()),
-                description: parts.map_or_else(|| whole.clone(), |(sentence, _)| format!("{sentence}.")),
-            });
-        }
-    }
-    keys
 }
 
 fn broker_table(document: &mut String, start: &str, disposition: Disposition) {
