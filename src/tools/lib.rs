@@ -7,6 +7,8 @@
 //! depth and its number of messages and values. For Avro, Klamm has its own codec, because the limits of the `apache-avro` crate are global
 //! to the process.
 //!
+//! `tools::scan` is the one reader of records. It ends with a verdict that says whether any are missing.
+//!
 //! `tools::filter` applies conditions to a record's JSON, with the JSONPaths of `base`.
 //!
 //! `balance` plans the moves that balance a cluster, and does no I/O: `cli` and `http` give it an `Overview` of the cluster.

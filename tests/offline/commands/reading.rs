@@ -3,6 +3,7 @@
 use crate::support::broker::Broker;
 use crate::support::console::{start, topic_with};
 use crate::support::programs::shell::Shell;
+use crate::support::programs::tasks::QUICK_GROUPS;
 use crate::support::transactions::abort_commit_and_begin;
 use crate::support::wait_until;
 
@@ -77,6 +78,17 @@ fn a_live_read_follows_new_partitions_and_ends_with_its_topic() {
     let ended = reading.next_line();
     assert!(ended.contains("the topic was deleted"), "{ended}");
     assert_eq!(reading.next_line(), "1");
+}
+
+#[test]
+fn a_group_names_the_deleted_records_that_it_has_not_read() {
+    let broker = Broker::start_ours(&[QUICK_GROUPS]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create t -p 1; seq 5 | klamm produce t; klamm consume t -g g -n 1");
+    shell.output("klamm topic trim t --before 3 -y");
+    let notice = "klamm: t-0 starts at offset 3; the group has not read the deleted records from 1 on";
+    assert_eq!(shell.output("klamm consume t -g g -e 2>&1"), format!("{notice}\n4\n5\n"));
+    assert_eq!(shell.output("klamm consume t -g g -e 2>&1"), "");
 }
 
 #[test]

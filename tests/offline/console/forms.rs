@@ -39,11 +39,13 @@ fn new_preview(console: &Console, form: &Form, input: &str, cause: &str) -> Stri
 
 /// The topic `dlq` with one dead letter for each origin.
 fn dead_letters(broker: &Broker, origins: &[&str]) {
-    let letter = |topic: &&str| {
-        let origin = [("__dlq.errors.topic", *topic), ("__dlq.errors.partition", "0"), ("__dlq.errors.offset", "0")];
+    let letter = |(offset, topic): (usize, &&str)| {
+        let offset = offset.to_string();
+        let origin =
+            [("__dlq.errors.topic", *topic), ("__dlq.errors.partition", "0"), ("__dlq.errors.offset", offset.as_str())];
         record("k", "v", &origin)
     };
-    topic_with(broker, "dlq", origins.iter().map(letter).collect());
+    topic_with(broker, "dlq", origins.iter().enumerate().map(letter).collect());
 }
 
 #[test]
