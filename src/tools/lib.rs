@@ -23,10 +23,12 @@ pub mod diagnosis;
 pub mod filter;
 pub mod health;
 pub mod latest;
+pub mod losses;
 pub mod placement;
 pub mod primitive;
 #[cfg(feature = "schemas")]
 pub mod redrive;
+pub mod reset;
 pub mod scan;
 #[cfg(feature = "schemas")]
 pub mod schema;

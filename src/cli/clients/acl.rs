@@ -94,7 +94,7 @@ Examples:
 }
 
 /// The resource of a rule.
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, Debug, Default)]
 #[group(multiple = true)]
 pub(crate) struct Resource {
     /// Select a topic; a rule for '*' applies to all topics.
@@ -188,6 +188,11 @@ pub(crate) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
         }
         Ok(ExitCode::SUCCESS)
     })
+}
+
+/// Whether a rule names this user. It is false if the rules cannot be listed, as in a cluster without an authorizer.
+pub(super) async fn has_rules(cluster: &mut Cluster, user: &str) -> bool {
+    list(cluster, selection(&Resource::default(), Some(user), None)).await.is_ok_and(|rules| !rules.is_empty())
 }
 
 /// The request for the rules that the options select.

@@ -4,9 +4,11 @@
 //! * a password is never a command-line argument, because other users of the machine can read these;
 //! * only the salted hash of a password is sent to the cluster.
 
+use super::acl::has_rules;
 use crate::client::{Cluster, Destination, check, salted_password, text};
 use crate::input::password_input;
 use crate::output::{Table, cells, report_done};
+use crate::tools::losses::ACLS_REMAIN;
 use crate::{ClusterCommand, Confirmation, Failure, printable, usage, with_cluster};
 use clap::Subcommand;
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
@@ -86,10 +88,7 @@ pub(crate) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 if deletions.is_empty() {
                     return Err(usage(format!("unknown user {user}: `klamm user list` lists all users")));
                 }
-                if confirmation.confirm(
-                    &format!("User {} will no longer be able to log in.", printable(user)),
-                    "Delete this user?",
-                )? {
+                if confirmation.confirm(&deletion_preview(cluster, user).await, "Delete this user?")? {
                     for credential in deletions {
                         alter(cluster, AlterUserScramCredentialsRequest::default().with_deletions(vec![credential]))
                             .await?;
@@ -100,6 +99,17 @@ pub(crate) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
         }
         Ok(ExitCode::SUCCESS)
     })
+}
+
+async fn deletion_preview(cluster: &mut Cluster, user: &str) -> String {
+    let mut preview = format!("User {} will no longer be able to log in.\n", printable(user));
+    if cluster.settings().protocol.has_login && cluster.settings().login.user == user {
+        preview += "You are logged in as this user. Make sure that another one can manage users.\n";
+    }
+    if has_rules(cluster, user).await {
+        preview += ACLS_REMAIN;
+    }
+    preview
 }
 
 /// Name, mechanism and iterations.

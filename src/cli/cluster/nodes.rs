@@ -6,9 +6,9 @@ use crate::client::{Cluster, Destination, Error, Partition, check, text};
 use crate::output::{Output, Table, cells};
 use crate::tools::balance::{BrokerState, Overview, PartitionState};
 use crate::{FAILED, Failure, printable, usage};
-use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use kafka_protocol::messages::{DescribeClusterRequest, DescribeConfigsRequest};
 use klamm_services::recovery::query::{Findings, Query};
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
@@ -17,6 +17,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// `ConfigResource.Type`.
 pub(crate) const TOPIC: i8 = 2;
+/// The first version of DescribeCluster that lists fenced brokers.
+const VERSION_FENCED_BROKERS: i16 = 2;
 /// A node that takes longer counts as down.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -48,6 +50,11 @@ pub(crate) async fn overview(cluster: &mut Cluster) -> Result<Overview, Failure>
     }
     overview.quorum = timeout(RESPONSE_TIMEOUT, members(cluster)).await.ok().and_then(Result::ok);
     Ok(overview)
+}
+
+/// The request for all registered brokers, with the fenced ones if its version can list them.
+pub(super) fn registered_brokers_request(version: i16) -> DescribeClusterRequest {
+    DescribeClusterRequest::default().with_include_fenced_brokers(version >= VERSION_FENCED_BROKERS)
 }
 
 /// The leaders and replicas of the partitions in a Metadata response.
@@ -94,7 +101,12 @@ pub(super) async fn topic_setting(
 }
 
 pub(crate) async fn list(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure> {
-    let overview = overview(cluster).await?;
+    let mut overview = overview(cluster).await?;
+    let registered = match cluster.ask(Destination::AnyBroker, registered_brokers_request).await {
+        Err(Error::Unsupported { .. }) => Vec::new(),
+        described => described?.brokers,
+    };
+    overview.fenced = registered.iter().filter(|broker| broker.is_fenced).map(|broker| broker.broker_id.0).collect();
     let mut table = Table::new(&[
         "node",
         "roles",

@@ -8,7 +8,7 @@ use super::connection::offline::{await_group_coordinators, check_coordinator, mi
 use super::output::{Output, Table, cells, named, report_done};
 use super::{ClusterCommand, Confirmation, Failure, printable, with_cluster};
 use crate::client::Cluster;
-use crate::tools::redrive;
+use crate::tools::losses;
 use crate::types::text::plural;
 use clap::Subcommand;
 use describe::describe;
@@ -40,8 +40,9 @@ keeps them in memory, so a restart or a change of leader resets them."
         after_help = "POSITION is start, end, an offset, -10 (ten before the end), @2026-12-24T18:30 (UTC), '@15min ago',
 or +10 and stored-10 (relative to the committed offset).
 
-Without --topic, the command resets all partitions that have a committed offset. A share group receives
-the records from the new position onward, including those that it has already acknowledged.
+Without --topic, the command resets all partitions of the topics in which the group has committed. A
+relative position then applies only to partitions with a committed offset. A share group receives the
+records from the new position onward, including those that it has already acknowledged.
 
 Examples:
   klamm group seek billing --to start -t orders --dry-run
@@ -169,9 +170,7 @@ async fn delete(cluster: &mut Cluster, groups: &[String], confirmation: Confirma
         let partitions = plural(offsets.len(), "partition");
         preview += &format!("  {}: offsets of {partitions}\n", printable(group));
     }
-    if groups.iter().any(|group| group == redrive::GROUP) {
-        preview += "The next redrive then repeats the dead letters that were already sent.\n";
-    }
+    preview.extend(groups.iter().find_map(|group| losses::for_group(group)));
     if !confirmation.confirm(&preview, "Delete these groups?")? {
         return Ok(());
     }

@@ -8,6 +8,7 @@ use crate::input::position::{Position, offsets_at, parse_position};
 use crate::input::previewed::PreviewedTopics;
 use crate::output::group_lag::check_exists;
 use crate::output::{Output, Table, cells, report_done};
+use crate::tools::{losses, reset};
 use crate::types::GroupKind;
 use crate::types::text::{counted, plural};
 use crate::{Confirmation, Failure, printable, usage};
@@ -56,6 +57,19 @@ async fn partitions_of(cluster: &mut Cluster, topics: &[String]) -> Result<Vec<P
     Ok(partitions)
 }
 
+/// The partitions that a reset without `--topic` selects.
+async fn default_partitions(
+    cluster: &mut Cluster,
+    committed: BTreeSet<Partition>,
+    position: Position,
+) -> Result<Vec<Partition>, Failure> {
+    let mut counts = BTreeMap::new();
+    for topic in BTreeSet::from_iter(committed.iter().map(|(topic, _)| topic)) {
+        counts.insert(topic.clone(), cluster.current_topic(topic).await?.partitions.len());
+    }
+    Ok(Vec::from_iter(reset::partitions(&committed, position, |topic| counts[topic])))
+}
+
 pub(crate) async fn seek(
     cluster: &mut Cluster,
     output: Output,
@@ -65,11 +79,7 @@ pub(crate) async fn seek(
     options: ResetOptions,
 ) -> Result<(), Failure> {
     let (_, committed) = offsets_of(cluster, group).await?;
-    let partitions = match topics {
-        [] => committed.keys().cloned().collect(),
-        topics => partitions_of(cluster, topics).await?,
-    };
-    if partitions.is_empty() {
+    if committed.is_empty() && topics.is_empty() {
         let similar = similar_group(cluster, group).await.map(|similar| format!("; {similar}")).unwrap_or_default();
         return Err(usage(format!("group {group} has no committed offsets: select partitions with --topic{similar}")));
     }
@@ -82,6 +92,10 @@ pub(crate) async fn seek(
                 Position::Committed(distance.map_err(|_| usage(format!("'{to}': expected +N, stored+N or stored-N")))?)
             }
         };
+    let partitions = match topics {
+        [] => default_partitions(cluster, committed.keys().cloned().collect(), position).await?,
+        topics => partitions_of(cluster, topics).await?,
+    };
     let isolation = match position {
         // A group that reads uncommitted records can be beyond an open transaction.
         Position::Offset(_) | Position::Committed(_) => Isolation::ReadUncommitted,
@@ -196,8 +210,12 @@ pub(super) async fn delete_offsets(
         return Err(usage(format!("'{topic}': a share group's offsets can only be deleted for whole topics")));
     }
     let count = partitions.iter().filter(|partition| committed.contains_key(*partition)).count();
-    let preview =
-        format!("This deletes the committed offsets of group {} for {}.", printable(group), plural(count, "partition"));
+    let mut preview = format!(
+        "This deletes the committed offsets of group {} for {}.\n",
+        printable(group),
+        plural(count, "partition")
+    );
+    preview.extend(losses::for_group(group));
     if !confirmation.confirm(&preview, "Delete these offsets?")? {
         return Ok(());
     }

@@ -342,9 +342,7 @@ async fn delete(
         let ends = BTreeMap::from_iter(cluster.offsets(ends, Isolation::ReadUncommitted).await?);
         let records = plural(offsets_between(&starts, &ends), "record");
         preview += &format!("  {name}: {}, up to {records}{unknown}\n", plural(topic.partitions.len(), "partition"));
-        if name == crate::wire::extensions::schemas::SCHEMAS_TOPIC {
-            preview += "    These are all schemas. Records that need them become unreadable.\n";
-        }
+        preview.extend(crate::tools::losses::for_topic(name).map(|loss| format!("    {loss}\n")));
     }
     if !confirmation.confirm(&preview, "Delete these topics?")? {
         return Ok(());

@@ -14,6 +14,10 @@ const CONTROLLER_LAG_MS_MAX: i64 = 3000;
 pub struct Overview {
     /// The unfenced brokers.
     pub brokers: BTreeMap<i32, BrokerState>,
+    /// The brokers that are registered, but fenced.
+    pub fenced: BTreeSet<i32>,
+    /// The registered controllers. They stand for the voters while no controller is active to name those.
+    pub controllers: BTreeSet<i32>,
     /// The partitions, by topic and number.
     pub partitions: BTreeMap<(String, i32), PartitionState>,
     /// The metadata quorum; `None` if no controller is active.
@@ -53,9 +57,9 @@ pub struct PartitionState {
 pub struct NodeSummary {
     /// Its id.
     pub id: i32,
-    /// Its roles, as in `process.roles`. Only a voter counts as a controller.
+    /// Its roles, as in `process.roles`. While a controller is active, only a voter counts as one.
     pub roles: &'static str,
-    /// `active controller`, `up` or `down`.
+    /// `active controller`, `up` or `down`. A node that is only a controller is `unknown` while none is active.
     pub state: &'static str,
     /// How many records of the metadata log it lacks.
     pub metadata_lag: Option<i64>,
@@ -126,11 +130,18 @@ impl Overview {
         self.brokers.keys().chain(holders).copied().collect()
     }
 
+    fn known_controllers(&self) -> BTreeSet<i32> {
+        match &self.quorum {
+            Some(quorum) => quorum.current_voters.iter().map(|voter| voter.replica_id.0).collect(),
+            None => self.controllers.clone(),
+        }
+    }
+
     /// All nodes, by id.
     pub fn nodes(&self) -> Vec<NodeSummary> {
-        let brokers = self.known_brokers();
-        let ids = brokers.iter().copied().chain(self.voters().iter().map(|voter| voter.replica_id.0));
-        let mut nodes: BTreeMap<_, _> = ids.map(|id| (id, self.without_partitions(id, &brokers))).collect();
+        let brokers = &self.known_brokers() | &self.fenced;
+        let ids = &brokers | &self.known_controllers();
+        let mut nodes: BTreeMap<_, _> = ids.into_iter().map(|id| (id, self.without_partitions(id, &brokers))).collect();
         for partition in self.partitions.values() {
             for id in &partition.replicas {
                 let node = nodes.get_mut(id).expect("each broker with a replica is listed");
@@ -149,15 +160,17 @@ impl Overview {
 
     fn without_partitions(&self, id: i32, brokers: &BTreeSet<i32>) -> NodeSummary {
         let voter = self.voters().iter().find(|voter| voter.replica_id.0 == id);
-        let roles = match (brokers.contains(&id), voter) {
-            (true, Some(_)) => "broker,controller",
-            (true, None) => "broker",
+        let roles = match (brokers.contains(&id), self.known_controllers().contains(&id)) {
+            (true, true) => "broker,controller",
+            (true, false) => "broker",
             (false, _) => "controller",
         };
         let is_up = (!brokers.contains(&id) || self.is_up(id)) && voter.is_none_or(|voter| self.is_caught_up(voter));
         let is_active = self.quorum.as_ref().is_some_and(|quorum| quorum.leader_id.0 == id);
         let state = if is_active {
             "active controller"
+        } else if self.quorum.is_none() && !brokers.contains(&id) {
+            "unknown"
         } else if is_up {
             "up"
         } else {

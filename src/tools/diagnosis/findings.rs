@@ -44,6 +44,8 @@ pub async fn application_findings(
     is_visible: IsVisible<'_>,
 ) -> Vec<Finding> {
     let Applications { coordinators, mut backlogs, dead_letter_topics } = applications;
+    // The group of the redrives has no consumers to start. The finding about dead letters covers its lag.
+    backlogs.retain(|backlog| backlog.group != redrive::GROUP);
     let troubled: Vec<String> = ask_all(admin, &coordinators, &Query::TroubledGroups).await;
     let troubled = BTreeSet::from_iter(troubled.into_iter().filter(|id| is_visible(Resource::Group(id))));
     let mut findings = Vec::new();

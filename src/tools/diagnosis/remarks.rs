@@ -7,6 +7,7 @@ use crate::client::Partition;
 use crate::client::admin::{Member, ONLY_MARKERS, PartitionLag, partition_key};
 use crate::types::text::{argument, counted, duration, list, name};
 use crate::types::{GroupKind, Offset, most_similar};
+use crate::wire::dead_letter_headers::REDRIVE_GROUP;
 use klamm_services::applications::query::{LostMember, Next, STUCK_MS, Stall};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
@@ -20,6 +21,11 @@ const NAMED_MAX: usize = 3;
 pub fn diagnose(facts: &Facts<'_>) -> Vec<Remark> {
     if facts.group.kind == GroupKind::Share {
         return Vec::new();
+    }
+    if facts.group.id.as_str() == REDRIVE_GROUP {
+        let fact = "records which dead letters were sent back by a redrive";
+        let advice = "It needs no consumers. Its lag is the most that the next redrive can send.";
+        return vec![remark(Weight::Summary, fact, advice)];
     }
     if let Some(obstacle) = &facts.group.obstacle {
         return vec![remark(Weight::Warning, format!("is not ready: {}", obstacle.trim_end_matches('.')), "")];

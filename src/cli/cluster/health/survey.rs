@@ -11,7 +11,7 @@
 //! * partitions come from a broker that reaches the active controller, if any does.
 
 use crate::client::{Connection, Error, Settings, address, check, open_socket, quorum_request, topic_name};
-use crate::cluster::nodes::{partition_states, setting_request};
+use crate::cluster::nodes::{partition_states, registered_brokers_request, setting_request};
 use crate::tools::balance::{BrokerFault, PartitionState, QuorumResponse, Survey};
 use crate::tools::health::Examination;
 use crate::types::text::compact_duration;
@@ -21,16 +21,13 @@ use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    DescribeClusterRequest, DescribeLogDirsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
-    MetadataResponse,
+    DescribeLogDirsRequest, ListPartitionReassignmentsRequest, MetadataRequest, MetadataResponse,
 };
 use klamm_services::recovery::query::{Findings, Query};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The first version of DescribeCluster that lists fenced brokers.
-const VERSION_FENCED_BROKERS: i16 = 2;
 /// The default of `[storage] reserve`. Klamm rejects records before it uses this space, or an eighth of a small disk.
 const RESERVE_BYTES: i64 = 64 << 20;
 /// The space beyond the reserve that a broker needs to accept records again.
@@ -181,9 +178,7 @@ async fn read_view(at: &str, settings: &Settings) -> Result<View, Error> {
     let (metadata, registered) = converse(at, settings, async |connection| {
         let all = |version| MetadataRequest::default().with_topics((version == 0).then(Vec::new));
         let metadata = connection.ask(all).await?;
-        let with_fenced =
-            |version| DescribeClusterRequest::default().with_include_fenced_brokers(version >= VERSION_FENCED_BROKERS);
-        match connection.ask(with_fenced).await {
+        match connection.ask(registered_brokers_request).await {
             Ok(described) => Ok((metadata, described.brokers)),
             Err(Error::Unsupported { .. }) => Ok((metadata, Vec::new())),
             Err(error) => Err(error),
