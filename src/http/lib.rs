@@ -210,6 +210,8 @@ impl Admin {
             .route_layer(from_fn(only_operators))
             .merge(console::routes())
             .layer(from_fn_with_state(state.clone(), guard))
+            // The page that refuses a login needs these files too.
+            .merge(console::asset_routes())
             .layer(from_fn_with_state(state.clone(), console::finish))
             .layer(from_fn_with_state(Handle::current(), run_on_workers))
             .route("/metrics", get(serve_metrics))

@@ -1,7 +1,9 @@
 //! The person or program that uses the console or the registry, and their permissions.
 
+use crate::config::AdminConfig;
 use crate::metadata::{ClusterImage, ScramCredential, ScramMechanism};
 use crate::security::{Authorizer, ListenerSecurity, Operation, Principal, Resource};
+use crate::types::text::encoded;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -82,6 +84,13 @@ impl Viewer {
     /// Whether the viewer has only the ACLs of a client without a login.
     pub(super) fn is_anonymous(&self) -> bool {
         self.is_limited() && self.principal() == Principal::anonymous()
+    }
+
+    /// The query of the address that logs this viewer out; `None` unless they have logged in with a password.
+    pub(super) fn logout_query(&self, config: &AdminConfig) -> Option<String> {
+        let has_password = matches!(self.credential, Credential::Password(..))
+            || matches!(self.login, Login::Operator) && config.password.is_some();
+        has_password.then(|| format!("logout={}", encoded(self.user().unwrap_or_default())))
     }
 
     /// Whether the viewer has a permission.

@@ -15,6 +15,10 @@ pub(super) fn routes() -> Router<Arc<AdminState>> {
     Router::new().fallback(async move || HttpError::new(StatusCode::NOT_FOUND, sentence))
 }
 
+pub(super) fn asset_routes() -> Router<Arc<AdminState>> {
+    Router::new()
+}
+
 /// Middleware that renders a [`HttpError`] as text.
 pub(super) async fn finish(_: State<Arc<AdminState>>, request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;

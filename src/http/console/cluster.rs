@@ -1,6 +1,7 @@
 //! The nodes of the cluster: their roles, lag and disk use, whether each may restart, and what a rebalance would move.
 
-use super::html::layout::{Head, Section, Tone, badge, live};
+use super::brokers;
+use super::html::layout::{Head, Section, Tone, badge, endpoint, live};
 use super::html::table::{Column, first, table};
 use super::html::text::{bytes, count, counted, list};
 use super::overview::examination::min_isr;
@@ -13,7 +14,6 @@ use crate::security::{Operation, Resource};
 use crate::tools::balance::{BrokerState, Goals, NodeSummary, Overview, PartitionState, plan};
 use crate::types::{BrokerId, PartitionIndex};
 use crate::wire::api::NodeRole;
-use axum::http::StatusCode;
 use axum::response::Response;
 use futures_util::future::join;
 use maud::{Html, html};
@@ -58,10 +58,7 @@ pub(super) async fn show(request: PageRequest) -> Result<Response, HttpError> {
     request.authorize(Operation::Describe, Resource::Cluster)?;
     let services = request.services();
     if services.role == NodeRole::Controller {
-        return Err(HttpError::new(
-            StatusCode::BAD_REQUEST,
-            "This node is only a controller. Open this page on a broker.",
-        ));
+        return Err(brokers::only_a_controller(&request));
     }
     let mut overview = request.blocking(local_overview).await;
     let others = Vec::from_iter(overview.brokers.keys().copied().filter(|id| *id != services.config.node_id.0));
@@ -93,7 +90,11 @@ fn local_overview(request: &PageRequest) -> Overview {
     let context = &request.running.context;
     let image = context.services.image();
     let hosted = &context.services.partitions;
-    let mut overview = Overview::default();
+    let mut overview = Overview {
+        fenced: image.brokers.values().filter(|broker| broker.fenced).map(|broker| broker.id.0).collect(),
+        controllers: image.controllers.keys().map(|id| id.0).collect(),
+        ..Overview::default()
+    };
     let config = hosted.config();
     for broker in image.brokers.values().filter(|broker| !broker.fenced) {
         let space = (broker.id == config.node_id)
@@ -184,9 +185,11 @@ impl Cluster {
                 td { @if *is_unreachable {
                     (badge(Tone::Warning, "unreachable from this broker"))
                 } @else {
-                    (badge(if node.state == "down" { Tone::Bad } else { Tone::Good }, node.state))
+                    (badge(match node.state { "down" => Tone::Bad, "unknown" => Tone::Neutral, _ => Tone::Good }, node.state))
                 } }
-                td.name { @for listener in listeners { div { code { (listener) } } } }
+                td.name { @for (name, address) in listeners.iter().filter_map(|listener| listener.split_once("://")) {
+                    div { code { (name) "://" (endpoint(address)) } }
+                } }
                 @for number in [node.replicas, node.leaders, node.out_of_sync] { td.number { (count(number)) } }
                 td.number { (size(node.lag_bytes)) }
                 td.number { (node.metadata_lag.map_or("–".into(), count)) }

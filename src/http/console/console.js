@@ -66,18 +66,28 @@ function localizeFields() {
   }
 }
 
+/** A date with an optional time, in the spellings that the broker accepts. One that is missing here would be taken as UTC. */
+const DATE_AND_TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d?)(?::?(\d\d)(?::?(\d\d)(?:[.,](\d+))?)?)?(Z|[+-]\d\d:\d\d)?)?$/i;
+const TIME_OF_DAY = /^\d\d?:\d\d/;
+
 /**
- * The time in a field, or an invalid date. A time of day is today's, or the first one from `start` on.
+ * The time in a field. A time of day is today's, or the first one from `start` on. For any other text, the date is invalid, and the
+ * broker gets the text as it is.
  * @param {string} text @param {Date | null} start
+ * @returns {Date}
  */
 function parseTime(text, start) {
-  const typed = /^(?=.)(\d{4}-\d\d-\d\d)?(?:(?:^|[T ])(\d\d?)(:\d\d[\d:.]*))?$/.exec(text);
-  if (!typed) return new Date(/^\d{4}-.+:.+(Z|[+-]\d\d:\d\d)$/.test(text) ? text.replace(" ", "T") : Number.NaN);
-  const time = `T${(typed[2] ?? "").padStart(2, "0")}${typed[3] ?? ":00"}${choices["switch-zone"] ? "Z" : ""}`;
-  const day = typed[1] ?? format(start ?? new Date()).slice(0, 10);
-  const date = new Date(day + time);
-  if (typed[1] || !start || !(date < start)) return date;
-  return new Date(new Date(Date.parse(day) + DAY_MS).toISOString().slice(0, 10) + time);
+  if (TIME_OF_DAY.test(text) && !/[Z+-]/i.test(text)) {
+    const day = format(start ?? new Date()).slice(0, 10);
+    const date = parseTime(`${day} ${text}`, null);
+    return start && date < start ? parseTime(`${new Date(Date.parse(day) + DAY_MS).toISOString().slice(0, 10)} ${text}`, null) : date;
+  }
+  const [, day = "", hour = "0", minute = "00", second = "00", fraction = "0", zone] = DATE_AND_TIME.exec(text) ?? [];
+  // Browsers read 30 February as a day in March.
+  if (new Date(day).toJSON()?.slice(0, 10) !== day) return new Date(Number.NaN);
+  // They have no leap seconds, and neither has the broker.
+  const time = `${hour.padStart(2, "0")}:${minute}:${second === "60" ? "59" : second}.${fraction}`;
+  return new Date(`${day}T${time}${zone?.toUpperCase() ?? (choices["switch-zone"] ? "Z" : "")}`);
 }
 
 document.addEventListener("formdata", (event) => {
@@ -168,41 +178,119 @@ function load(address) {
 }
 
 /**
- * Whether replacing a part of the page would take something away from the viewer.
+ * Whether replacing a part of the page would take something away from the viewer. A table gets its focus back.
  * @param {Element} part
  */
 function isInUse(part) {
   const selection = getSelection();
   const isSelected = selection !== null && !selection.isCollapsed && selection.containsNode(part, true);
-  return isSelected || part.querySelector(":focus-visible, :active, details[open]") !== null;
+  return isSelected || part.querySelector(":focus-visible:not(.table), :active, details[open]") !== null;
+}
+
+/** @param {Element} part @param {Element} fresh */
+function replacePart(part, fresh) {
+  const tables = [...part.querySelectorAll(".table")].map((table) => ({ left: table.scrollLeft, hasFocus: table.matches(":focus") }));
+  const plot = [...part.querySelectorAll(".plot")].findIndex((plot) => plot.contains(cursor));
+  part.replaceChildren(...fresh.childNodes);
+  part.querySelectorAll(".plot")[plot]?.append(cursor);
+  for (const [at, table] of part.querySelectorAll(".table").entries()) {
+    table.scrollLeft = tables[at]?.left ?? 0;
+    if (tables[at]?.hasFocus && table instanceof HTMLElement) table.focus({ preventScroll: true });
+  }
 }
 
 let latestUpdate = 0;
+let hasFailed = false;
+/** When all parts of the page were last current. */
+let currentAt = new Date();
+
+/** Says why the page shows an earlier state, if it does. The notice stays in view while the page scrolls. */
+function showAge() {
+  const stale = document.getElementById("stale");
+  if (!stale || !document.querySelector("[data-live]")) return;
+  let cause = "";
+  if (document.querySelector(".old")) cause = "The marked part is not refreshed while it has selected text, the focus or an open form.";
+  if (hasFailed) cause = "Could not refresh this page.";
+  if (choices.pause) cause = "Refreshing is paused; resume it at the bottom of the page.";
+  const text = cause && `${cause} It shows the state of ${format(currentAt).slice(11, 19)}.`;
+  if (stale.textContent !== text) stale.textContent = text;
+  stale.classList.toggle("failed", hasFailed && !choices.pause);
+}
 
 /**
- * Replaces the parts of the page that change over time.
+ * Replaces the parts of the page that change over time, and marks those that stay.
  * @param {(part: Element) => boolean} isKept
  */
 async function update(isKept) {
   const number = ++latestUpdate;
   const page = await load(document.body.dataset.address ?? "");
   if (number !== latestUpdate) return;
-  const stale = document.getElementById("stale");
-  if (stale) stale.textContent = page ? "" : "Could not refresh this page. It shows an earlier state.";
+  hasFailed = false;
   for (const part of document.querySelectorAll("[data-live]")) {
     const fresh = page?.querySelector(`[data-live="${part.getAttribute("data-live")}"]`);
-    if (!fresh || isKept(part)) continue;
-    const scrolled = [...part.querySelectorAll(".table")].map((table) => table.scrollLeft);
-    const plot = [...part.querySelectorAll(".plot")].findIndex((plot) => plot.contains(cursor));
-    part.replaceChildren(...fresh.childNodes);
-    part.querySelectorAll(".plot")[plot]?.append(cursor);
-    for (const [at, table] of part.querySelectorAll(".table").entries()) table.scrollLeft = scrolled[at] ?? 0;
+    const isOld = !fresh || isKept(part);
+    hasFailed ||= !fresh;
+    part.classList.toggle("old", isOld);
+    if (!isOld) replacePart(part, fresh);
   }
+  if (!document.querySelector(".old")) currentAt = new Date();
+  showAge();
+}
+
+async function refreshNow() {
+  if (!choices.pause && !document.hidden && document.querySelector("[data-live]")) await update(isInUse);
 }
 
 async function refresh() {
-  if (!choices.pause && !document.hidden && document.querySelector("[data-live]")) await update(isInUse);
+  await refreshNow();
   setTimeout(refresh, REFRESH_MS);
+}
+
+// A hidden page is not refreshed, so it can be hours old when the viewer returns.
+document.addEventListener("visibilitychange", refreshNow);
+
+// Settings that are edited but not saved
+
+const DRAFTS = "drafts";
+
+/** Each setting has its own form, and saving one loads the page again. */
+document.addEventListener("submit", (event) => {
+  const submitted = closest(event, ".setting form");
+  if (!submitted) return;
+  const others = [...document.querySelectorAll(".setting form.edited")].filter((form) => form !== submitted);
+  const drafts = others.map((form) => [form.getAttribute("action"), form.getAttribute("data-form"), settingField(form)?.value]);
+  try {
+    sessionStorage.setItem(DRAFTS, JSON.stringify(drafts));
+  } catch {
+    // The browser forbids storing them.
+  }
+});
+
+/** @param {Element} form */
+function settingField(form) {
+  const field = form.querySelector("[name=value]");
+  return field instanceof HTMLInputElement || field instanceof HTMLSelectElement ? field : null;
+}
+
+/** @returns {string[][]} */
+function takeDrafts() {
+  try {
+    const drafts = JSON.parse(sessionStorage.getItem(DRAFTS) ?? "[]");
+    sessionStorage.removeItem(DRAFTS);
+    return drafts;
+  } catch {
+    return [];
+  }
+}
+
+function restoreDrafts() {
+  for (const [action, id, value] of takeDrafts()) {
+    const form = [...document.forms].find((form) => form.getAttribute("action") === action && form.dataset.form === id);
+    const field = form && settingField(form);
+    if (!form || !field) continue;
+    field.value = value ?? "";
+    form.classList.add("edited");
+  }
 }
 
 // Searching and filtering while typing
@@ -219,7 +307,7 @@ async function suggest(form) {
   const page = new FormData(form).get("q") ? await load(address) : null;
   if (!(box instanceof HTMLElement) || address !== addressOf(form)) return;
   box.replaceChildren(...(page?.getElementById("found")?.childNodes ?? []));
-  box.hidden = !box.hasChildNodes();
+  box.hidden = !box.hasChildNodes() || !form.matches(":focus-within");
 }
 
 /** @param {HTMLFormElement} form */
@@ -241,6 +329,23 @@ function alignStart(form, changed) {
   if (changed === from && !["offset", "time"].includes(from.value)) at.value = "";
 }
 
+/**
+ * Keeps the list and the text in the form that resets offsets consistent. A choice of the viewer that takes a text stays.
+ * @param {HTMLFormElement} form @param {EventTarget | null} changed
+ */
+function alignReset(form, changed) {
+  const [to, at] = [form.elements.namedItem("to"), form.elements.namedItem("at")];
+  if (!(to instanceof HTMLSelectElement && at instanceof HTMLInputElement)) return;
+  const takesText = ["time", "offset", "shift"].includes(to.value);
+  const typed = at.value.trim();
+  if (changed === to) {
+    delete to.dataset.guessed;
+    if (!takesText) at.value = "";
+  } else if (changed === at && typed && (!takesText || to.dataset.guessed)) {
+    to.value = to.dataset.guessed = /^\d+$/.test(typed) ? "offset" : /^[+−-]\d*$/.test(typed) ? "shift" : "time";
+  }
+}
+
 let typing = 0;
 
 for (const type of ["input", "change"]) {
@@ -249,6 +354,7 @@ for (const type of ["input", "change"]) {
     if (!(form instanceof HTMLFormElement)) return;
     form.classList.add("edited");
     alignStart(form, event.target);
+    if (form.matches("[data-form=reset]")) alignReset(form, event.target);
     if (type !== "input") return;
     clearTimeout(typing);
     if (form.matches(".find")) typing = setTimeout(suggest, TYPING_PAUSE_MS, form);
@@ -272,6 +378,10 @@ document.addEventListener("keydown", (event) => {
     event.preventDefault();
     next.focus();
   }
+});
+
+document.addEventListener("focusin", (event) => {
+  if (!closest(event, ".find")) document.querySelector(".suggestions")?.setAttribute("hidden", "");
 });
 
 document.addEventListener("click", (event) => {
@@ -313,6 +423,24 @@ function label(selector, text, isShown) {
   found.hidden = !isShown;
 }
 
+/** Gives each cell the title of its column, which a narrow screen shows above the value. */
+function labelCells() {
+  for (const table of document.querySelectorAll(".table:has(td:not([data-label]))")) {
+    const titles = [...table.querySelectorAll("thead th")].map((head) => head.textContent);
+    for (const cell of table.querySelectorAll("td")) cell.dataset.label = titles[cell.cellIndex] ?? "";
+  }
+}
+
+let isLoaded = false;
+
+/** Runs once, when the page is complete. */
+function finishLoading() {
+  isLoaded = true;
+  restoreDrafts();
+  // A reload or a bookmark must not repeat the notice about a change.
+  if (document.querySelector(".done")) history.replaceState(null, "", document.body.dataset.address);
+}
+
 /** Applies to what the page has so far. Running it again changes nothing. */
 function enhance() {
   document.querySelectorAll("time").forEach(localizeTime);
@@ -323,6 +451,9 @@ function enhance() {
   const isComplete = document.readyState !== "loading";
   document.querySelectorAll(`${isComplete ? "main > .content .json:not(.coloured), " : ""}[open] .json:not(.coloured)`).forEach(colour);
   if (!isComplete) return;
+  if (!isLoaded) finishLoading();
+  labelCells();
+  showAge();
   const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
   label(".zone", `Times are in ${choices["switch-zone"] ? "UTC" : zone}`, true);
   label("#switch-zone", `Use ${choices["switch-zone"] ? zone : "UTC"}`, zone !== "UTC");

@@ -6,7 +6,7 @@ use super::html::layout::{Head, Section};
 use super::html::text::name;
 use super::page::Page;
 use super::request::PageRequest;
-use crate::config::broker_entries;
+use super::settings;
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use maud::{Html, html};
@@ -54,8 +54,10 @@ pub(super) fn build(request: &PageRequest) -> Result<Results, HttpError> {
         });
     }
     if request.allows(Operation::DescribeConfigs, Resource::Cluster) {
-        let settings = broker_entries(&services.partitions.config());
-        add("setting", settings.iter().map(|entry| entry.name).collect(), |name| format!("settings?q={name}"));
+        let settings = settings::all(request);
+        add("setting", settings.iter().map(|setting| setting.name.as_str()).collect(), |name| {
+            format!("settings?q={name}")
+        });
     }
     Ok(Results { results })
 }

@@ -16,6 +16,7 @@
 //!   records uses the log's time index.
 //! * A rejected form comes back with the error and the entered values, except passwords. An error in one field appears
 //!   beside that field.
+//! * Wide tables scroll sideways on a narrow screen. With the script, each row becomes a block of labelled values.
 
 mod address;
 mod assets;
@@ -48,6 +49,7 @@ mod transactions;
 
 use super::AdminState;
 use crate::error::HttpError;
+pub(super) use assets::routes as asset_routes;
 use axum::Router;
 use axum::routing::{get, post};
 pub(super) use page::finish;
@@ -75,6 +77,5 @@ pub(super) fn routes() -> Router<Arc<AdminState>> {
         .route("/mirrors", page(mirrors::build))
         .route("/events", page(events::build))
         .route("/settings", page(settings::build))
-        .merge(assets::routes())
         .fallback(async || HttpError::not_found("page at this address"))
 }

@@ -103,6 +103,7 @@ pub(super) fn whole(request: &PageRequest, head: &Head, content: &Html) -> Html 
     };
     let content = html! {
         @if let Some(rejection) = rejection { p.problem role="alert" { (rejection.error.message) } }
+        @if let Some(notice) = request.done { p.well.done role="status" { (notice) } }
         @if is_live(content) { (live("errors", notes)) } @else { (notes) }
         (content)
     };

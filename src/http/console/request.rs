@@ -1,6 +1,7 @@
 //! A request to the console: who sends it, for which page, and what they may do.
 
 use super::address::{Address, Fields};
+use super::html::done::{self, Done};
 use super::quota::Quota;
 use crate::client::admin::Admin;
 use crate::error::HttpError;
@@ -21,6 +22,9 @@ use std::time::Duration;
 
 /// The field in which a confirmation carries the state that its preview showed.
 pub(super) const PREVIEWED: &str = "previewed";
+
+/// The field in which a form agrees to a question. Its value is the question, so the answer does not cover any other input.
+pub(super) const CONFIRMED: &str = "confirmed";
 
 /// The format of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +88,8 @@ pub(super) struct PageRequest {
     /// The relative path from the requested address to the start page.
     pub(super) root: String,
     pub(super) rejection: Option<Arc<Rejection>>,
+    /// The notice about the change that has led to this page. It is no part of `address`, so links do not repeat it.
+    pub(super) done: Option<&'static str>,
     pub(super) admin: Admin,
     /// The brokers whose data is missing from the page, with the reasons.
     pub(super) failed_brokers: Arc<Mutex<BTreeMap<BrokerId, HttpError>>>,
@@ -104,7 +110,8 @@ impl FromRequestParts<Arc<AdminState>> for PageRequest {
             viewer: parts.extensions.get::<Viewer>().cloned().expect("the guard has run"),
             format: Format::accepted(&parts.headers),
             root: address.root(),
-            address,
+            done: Done::notice(address.query.get(done::FIELD)),
+            address: address.with(done::FIELD, ""),
             rejection: None,
             failed_brokers: Arc::default(),
             missing_brokers: Arc::default(),

@@ -6,7 +6,7 @@ use super::request::PageRequest;
 use super::settings::{Setting, SettingSource};
 use super::submission::Submission;
 use crate::client::text;
-use crate::config::{self, Check, Kind};
+use crate::config::{self, Check, GROUP_SETTINGS, Kind, TOPIC_SETTINGS};
 use crate::error::HttpError;
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -29,9 +29,9 @@ pub(super) fn render(
     setting: &Setting,
     definition: Option<&config::Setting>,
 ) -> Html {
-    let form = Form::new(request, setting.name);
+    let form = Form::new(request, &setting.name);
     let field =
-        form.field("value", setting.name).value(setting.value.as_deref().unwrap_or_default()).class("unlabelled code");
+        form.field("value", &setting.name).value(setting.value.as_deref().unwrap_or_default()).class("unlabelled code");
     let options = definition.and_then(|known| match (known.kind, known.check) {
         (Kind::Boolean, _) => Some(&["true", "false"][..]),
         (Kind::String, Check::OneOf(options)) => Some(options),
@@ -39,7 +39,7 @@ pub(super) fn render(
     });
     form.post(action, html! {
         (hidden("what", "set"))
-        (hidden("name", setting.name))
+        (hidden("name", &setting.name))
         @match options { Some(options) => (field.select(options.iter().zip(options))), None => (field.text()) }
         button.secondary aria-label=(format!("Save {}", setting.name)) { "Save" }
         @if matches!(setting.source, SettingSource::Own | SettingSource::Group) {
@@ -59,7 +59,13 @@ pub(super) async fn save(
 ) -> Result<(), HttpError> {
     let name = submission.text("name");
     let typed = submission.text("value");
-    let value = (!typed.is_empty() && !submission.fields.has("reset")).then(|| parse(name, typed));
+    let is_reset = submission.fields.has("reset");
+    // An empty list is a value of its own: as `cleanup.policy`, it keeps all records, and the default does not.
+    let is_list = |known: &config::Setting| known.name == name && known.kind == Kind::List;
+    if typed.is_empty() && !is_reset && !TOPIC_SETTINGS.iter().chain(GROUP_SETTINGS.iter()).any(is_list) {
+        return Err(HttpError::invalid("value", "Enter a value. To remove a value that was saved here, click Reset."));
+    }
+    let value = (!is_reset).then(|| parse(name, typed));
     let value = value.transpose().map_err(|error| HttpError::conflict(error).in_field("value"))?;
     let config = AlterableConfig::default()
         .with_name(text(name))

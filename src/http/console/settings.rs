@@ -4,7 +4,10 @@ use super::html::layout::{Head, Section, Tone, badge, empty, live, name_filter};
 use super::html::table::{Column, table};
 use super::page::Page;
 use super::request::PageRequest;
-use crate::config::{ConfigEntry, ConfigSource, broker_entries, with_unit};
+use crate::config::{
+    BrokerConfig, ConfigEntry, ConfigSource, NativeEntry, Origin, broker_entries, native_entries, origin, to_number,
+    with_unit,
+};
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use maud::{Html, html};
@@ -15,7 +18,7 @@ pub(super) const COLUMNS: [Column; 3] = [Column::text("Setting"), Column::text("
 /// A setting with its effective value.
 #[derive(Serialize)]
 pub(super) struct Setting {
-    pub(super) name: &'static str,
+    pub(super) name: String,
     /// `None` if it has no value, or a secret one.
     pub(super) value: Option<String>,
     pub(super) source: SettingSource,
@@ -23,6 +26,9 @@ pub(super) struct Setting {
     set_as: Option<&'static str>,
     is_secret: bool,
     documentation: &'static str,
+    /// The place in the broker's configuration.
+    #[serde(skip)]
+    origin: Option<Origin>,
 }
 
 /// Where a value comes from.
@@ -40,35 +46,55 @@ pub(super) enum SettingSource {
 }
 
 impl Setting {
-    pub(super) fn new(entry: ConfigEntry) -> Setting {
+    pub(super) fn new(entry: ConfigEntry, config: &BrokerConfig) -> Setting {
+        let set_as = entry.synonyms.first().map(|synonym| synonym.name);
+        let origin =
+            set_as.filter(|_| entry.source == ConfigSource::StaticBroker).and_then(|name| origin(config, name));
         let source = match entry.source {
             ConfigSource::DynamicTopic | ConfigSource::ClientMetrics => SettingSource::Own,
             ConfigSource::Group => SettingSource::Group,
             ConfigSource::DynamicBroker => SettingSource::Broker,
             ConfigSource::DynamicDefaultBroker => SettingSource::Cluster,
+            ConfigSource::StaticBroker if origin == Some(Origin::Implied) => SettingSource::Default,
             ConfigSource::StaticBroker => SettingSource::Startup,
             ConfigSource::Default => SettingSource::Default,
         };
-        let set_as = entry.synonyms.first().map(|synonym| synonym.name);
         Setting {
-            name: entry.name,
+            name: entry.name.to_owned(),
             value: entry.value,
             source,
             set_as: set_as.filter(|name| *name != entry.name && source != SettingSource::Default),
             is_secret: entry.sensitive,
             documentation: entry.documentation,
+            origin,
         }
     }
 
-    /// The value with a unit, if it is a time or a size.
+    fn native(entry: NativeEntry) -> Setting {
+        Setting {
+            name: entry.name,
+            is_secret: entry.value.is_none(),
+            value: entry.value,
+            source: if entry.origin.is_some() { SettingSource::Startup } else { SettingSource::Default },
+            set_as: None,
+            documentation: entry.documentation,
+            origin: entry.origin,
+        }
+    }
+
+    /// The value with a unit, if it is a time or a size. A rounded one says so, because typing it would set another value.
     pub(super) fn readable(&self) -> Option<String> {
-        with_unit(self.name, self.value.as_ref()?.parse().ok()?)
+        let number = self.value.as_ref()?.parse().ok()?;
+        let text = with_unit(&self.name, number)?;
+        let is_exact = number == i64::MAX || to_number(&self.name, &text) == self.value;
+        Some(if is_exact { text } else { format!("about {text}") })
     }
 
     pub(super) fn render_value(&self) -> Html {
         html! {
             @match self.value.as_deref() {
                 _ if self.is_secret => span.note { "hidden" },
+                Some("") if self.source != SettingSource::Default => span.note { "empty" },
                 None | Some("") => span.note { "not set" },
                 Some(value) => code { (value) },
             }
@@ -88,14 +114,34 @@ impl Setting {
                         SettingSource::Group => (badge(Tone::Good, "this group")),
                         SettingSource::Broker => (badge(Tone::Neutral, "this broker")),
                         SettingSource::Cluster => (badge(Tone::Neutral, "all brokers")),
-                        SettingSource::Startup => (badge(Tone::Neutral, "broker's configuration")),
-                        SettingSource::Default => span.note { "default" },
+                        SettingSource::Startup | SettingSource::Default => (self.render_origin()),
                     }
                     @if let Some(name) = self.set_as { small { (name) } }
                 }
             }
         }
     }
+
+    fn render_origin(&self) -> Html {
+        let place = |kind, name: &str| html! { (badge(Tone::Neutral, kind)) small { (name) } };
+        match &self.origin {
+            Some(Origin::File(file, line)) => place("file", &format!("{file}, line {line}")),
+            Some(Origin::Variable(name)) => place("variable", name),
+            Some(Origin::Flag(name)) => place("flag", name),
+            Some(Origin::Implied) => html! { span.note { "default" } small { "for this number of controllers" } },
+            None if self.source == SettingSource::Startup => badge(Tone::Neutral, "broker's configuration"),
+            None => html! { span.note { "default" } },
+        }
+    }
+}
+
+/// Kafka's settings and Klamm's own keys, sorted by name.
+pub(super) fn all(request: &PageRequest) -> Vec<Setting> {
+    let config = request.services().partitions.config();
+    let of_kafka = broker_entries(&config).into_iter().map(|entry| Setting::new(entry, &config));
+    let mut settings = Vec::from_iter(of_kafka.chain(native_entries(&config).into_iter().map(Setting::native)));
+    settings.sort_by(|a, b| a.name.cmp(&b.name));
+    settings
 }
 
 #[derive(Serialize)]
@@ -107,10 +153,9 @@ pub(super) fn build(request: &PageRequest) -> Result<BrokerSettings, HttpError> 
     request.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
     let is_wanted = request.name_filter();
     let has_defaults = request.address.query.has("all") || !request.param("q").is_empty();
-    let entries = broker_entries(&request.services().partitions.config()).into_iter();
-    let wanted =
-        entries.filter(|entry| is_wanted(entry.name) && (has_defaults || entry.source != ConfigSource::Default));
-    Ok(BrokerSettings { settings: wanted.map(Setting::new).collect() })
+    let mut settings = all(request);
+    settings.retain(|setting| is_wanted(&setting.name) && (has_defaults || setting.source != SettingSource::Default));
+    Ok(BrokerSettings { settings })
 }
 
 impl Page for BrokerSettings {

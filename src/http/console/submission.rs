@@ -8,7 +8,7 @@
 use super::address::{Address, Fields};
 use super::html::layout::READ_ONLY;
 use super::page::{Page, show};
-use super::request::{Format, PREVIEWED, PageRequest, outdated};
+use super::request::{CONFIRMED, Format, PREVIEWED, PageRequest, outdated};
 use crate::AdminState;
 use crate::error::HttpError;
 use crate::gate::{Admission, SubmissionId};
@@ -73,6 +73,14 @@ impl Submission {
     pub(super) fn confirm(&self, name: &str) -> Result<(), HttpError> {
         if self.text("name") != name.trim() {
             return Err(HttpError::invalid("name", format!("The name does not match. Type {name} to confirm.")));
+        }
+        Ok(())
+    }
+
+    /// Checks that the user has agreed to a consequence of the change. If not, the form comes back with it, and with a box to tick.
+    pub(super) fn ask(&self, consequence: &str) -> Result<(), HttpError> {
+        if self.fields.get(CONFIRMED) != consequence {
+            return Err(HttpError::conflict(consequence).in_field(CONFIRMED));
         }
         Ok(())
     }

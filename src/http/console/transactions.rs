@@ -2,6 +2,7 @@
 
 use super::address::Address;
 use super::brokers;
+use super::html::done::Done;
 use super::html::form::{Form, hidden};
 use super::html::layout::{Head, Section, Tone, badge, empty, live, name_filter};
 use super::html::table::{Column, paged, table};
@@ -159,5 +160,5 @@ fn try_abort(submission: &Submission) -> Result<String, HttpError> {
         return Err(outdated("This transaction has ended in the meantime. Nothing was aborted."));
     }
     info!(transactional_id = %id, client_id = CLIENT_ID, principal = %request.viewer.principal(), user = request.viewer.user(), "transaction aborted from the console");
-    Ok("transactions".into())
+    Ok(Done::TransactionAborted.at("transactions"))
 }

@@ -263,6 +263,13 @@ pub(super) async fn guard(
         Ok(viewer) if viewer.is_anonymous() && request.uri().query() == Some("login") => {
             HttpError::new(StatusCode::UNAUTHORIZED, state.gate.advice(&peer)).into_response()
         }
+        // A browser drops its stored password only after this status, and asks for another. If that is of another user, they get the page.
+        Ok(viewer)
+            if viewer.logout_query(&state.gate.config).is_some_and(|query| request.uri().query() == Some(&*query)) =>
+        {
+            HttpError::new(StatusCode::UNAUTHORIZED, "You are logged out. Open any page to log in again.")
+                .into_response()
+        }
         Ok(viewer) => {
             request.extensions_mut().insert(viewer.clone());
             let mut response = next.run(request).await;

@@ -238,11 +238,11 @@ def acls_users_and_quotas_are_created_and_deleted() -> None:
     [acl] = admin().describe_acls(every).result(20)
     assert (acl.principal, acl.name, acl.operation) == ("User:" + MARKUP, "orders-", AclOperation.WRITE)
     PAGE.submit_element(PAGE.find(".confirm form"))
-    assert admin().describe_acls(every).result(20) == []
+    assert admin().describe_acls(every).result(20) == [] and PAGE.texts(".done") == ["The ACL was deleted."]
     PAGE.click("Users")
     PAGE.submit("set", user=MARKUP, password="secret")
     assert len(admin().describe_user_scram_credentials().result(20)[MARKUP].scram_credential_infos) == 2
-    PAGE.submit_element(PAGE.find(".confirm form"))
+    PAGE.submit_element(PAGE.find("[action='users/delete']"))
     assert admin().describe_user_scram_credentials().result(20) == {}
     PAGE.click("Quotas")
     PAGE.submit("set", user=MARKUP, quota="consumer_byte_rate", value="much")

@@ -23,6 +23,11 @@ fn every_page_is_accessible_wide_and_narrow_light_and_dark() {
 }
 
 #[test]
+fn the_script_converts_times_keeps_input_and_marks_old_pages() {
+    browse("browser_script", Duration::from_secs(600));
+}
+
+#[test]
 #[ignore = "takes 15 minutes, and replaces the pictures in docs/guide"]
 fn make_the_screenshots() {
     browse("browser_screenshots", Duration::from_secs(1200));

@@ -68,7 +68,10 @@ fn a_repeated_form_neither_fails_nor_undoes_a_later_change() {
     console.change("/topics/t/send", "value=later");
     submit_often(&console, &empty, "name=t");
     assert_eq!(records(&console, "t"), 1);
-    assert_eq!(submit_often(&console, &console.form("/topics/t/settings", "delete"), "name=t"), "/topics");
+    assert_eq!(
+        submit_often(&console, &console.form("/topics/t/settings", "delete"), "name=t"),
+        "/topics?done=TopicDeleted"
+    );
 
     let set = console.form("/users", "set");
     submit_often(&console, &set, "user=ada&password=secret");
@@ -215,7 +218,7 @@ fn the_forms_of_a_topic_do_not_act_on_a_new_topic_with_its_name() {
     topic_with(&broker, "t", vec![record("k", "new", &[])]);
     let pages = forms.map(|(form, input)| new_preview(&console, &form, input, "This topic was created again"));
     assert_eq!([records(&console, "t"), records(&console, "u")], [1, 0]);
-    assert_eq!(submit_often(&console, &Form::find(&pages[0], "delete"), "name=t"), "/topics");
+    assert_eq!(submit_often(&console, &Form::find(&pages[0], "delete"), "name=t"), "/topics?done=TopicDeleted");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The console: as programs use it. `interop` has the tests in a browser. `src/broker/tests/console.rs` tests it with damaged logs.
 
+mod administration;
 mod client_metrics;
 pub mod cluster;
 mod events;

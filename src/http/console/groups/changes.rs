@@ -6,11 +6,11 @@
 
 use super::lookup::find;
 use super::{commit, committed, group};
-use crate::client::admin::{Commits, Position, partition_key};
+use crate::client::admin::{Commits, GroupLag, LeaderIds, PartitionLag, Position, partition_key};
 use crate::client::{Destination, Isolation, OffsetSpec, Partition};
 use crate::console::address::{Address, group_address};
-use crate::console::brokers;
 use crate::console::forward::CLIENT_ID;
+use crate::console::html::done::Done;
 use crate::console::html::form::{Form, hidden};
 use crate::console::html::layout::{Head, Section};
 use crate::console::html::table::{Column, first, table};
@@ -19,15 +19,17 @@ use crate::console::page::{Page, show};
 use crate::console::partition::AnyPartition;
 use crate::console::request::{Format, PREVIEWED, PageRequest, outdated, parse_time};
 use crate::console::submission::Submission;
+use crate::console::{brokers, topics};
 use crate::error::HttpError;
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
+use crate::tools::reset;
 use crate::types::{GroupKind, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use maud::{Html, html};
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// The fields of the query that select a preview, besides the group.
@@ -40,6 +42,12 @@ fn parse_target(request: &PageRequest) -> Result<Position, HttpError> {
         number.map_err(|_| HttpError::invalid("at", "Enter the offset or difference as a whole number."))
     };
     Ok(match request.param("to") {
+        "earliest" | "latest" | "current" if !request.param("at").trim().is_empty() => {
+            return Err(HttpError::invalid(
+                "to",
+                "Choose whether you have entered a time, an offset or a number to add.",
+            ));
+        }
         "earliest" => Position::Spec(OffsetSpec::Start),
         "latest" => Position::Spec(OffsetSpec::End),
         "offset" => Position::Offset(number()?),
@@ -66,44 +74,35 @@ struct Preview {
 struct Change {
     topic: String,
     partition: i32,
+    /// The first offset, if the group has no commit.
     from: i64,
     to: i64,
+    #[serde(skip)]
+    has_commit: bool,
 }
 
 pub(super) async fn preview(request: PageRequest) -> Response {
-    match parse_target(&request) {
-        Ok(target) => show(request, move |request| build_preview(request, target)).await,
-        Err(error) if request.format == Format::Json => error.into_response(),
-        Err(error) => {
+    let previewed = request.blocking(|request| build_preview(request, parse_target(request)?)).await;
+    match previewed {
+        // The form on the group's page has a wrong field.
+        Err(error) if error.field.is_some() && request.format == Format::Html => {
             let fields = request.address.query.clone();
             let address = request.address.at("group");
             show(PageRequest { address, ..request }.rejected("reset", fields, error), group::build).await
         }
+        previewed => show(request, move |_| previewed).await,
     }
 }
 
 fn build_preview(request: &PageRequest, target: Position) -> Result<Preview, HttpError> {
     let group = find(request)?.lag;
-    let topic = request.param("topic");
-    let index = request.param("partition");
-    let mut current = BTreeMap::new();
-    let mut states = Vec::new();
-    let mut left_out = 0;
-    for lag in group.partitions.iter().filter(|_| group.kind != GroupKind::Share) {
-        let name = &lag.partition;
-        if !topic.is_empty() && name.topic.as_str() != topic
-            || !index.is_empty() && name.partition.0.to_string() != index
-        {
-            continue;
-        }
-        if lag.end.is_some() && brokers::leader(request, name.topic.as_str(), name.partition).is_some() {
-            current.insert(partition_key(name), lag.position().unwrap_or(Offset::ZERO).0);
-            let state = partition_state(request, name.topic.as_str(), lag.committed.map(|offset| offset.0));
-            states.push(format!("{}:{}={state}", name.topic, name.partition));
-        } else {
-            left_out += 1;
-        }
+    if group.kind == GroupKind::Share {
+        return Err(HttpError::conflict("The console cannot reset a share group. Use klamm group seek."));
     }
+    let lags = BTreeMap::from_iter(group.partitions.iter().map(|lag| (partition_key(&lag.partition), lag)));
+    let commit_in = |partition: &Partition| lags.get(partition).and_then(|lag| lag.committed).map(|offset| offset.0);
+    let selected = select(request, &group, target)?;
+    let current = current_offsets(request, &selected, &lags);
     let partitions: Vec<Partition> = current.keys().cloned().collect();
     let targets = request.wait(request.admin.offsets_at(&partitions, target, &current, Isolation::ReadUncommitted));
     let targets = targets.map_err(|error| {
@@ -111,9 +110,63 @@ fn build_preview(request: &PageRequest, target: Position) -> Result<Preview, Htt
     })?;
     let offsets = targets.into_iter().filter_map(|(name, to)| {
         let from = *current.get(&name)?;
-        Some(Change { topic: name.0, partition: name.1, from, to })
+        Some(Change { has_commit: commit_in(&name).is_some(), topic: name.0, partition: name.1, from, to })
     });
-    Ok(Preview { group: group.id.to_string(), members: group.members, offsets: offsets.collect(), left_out, states })
+    let states = partitions.iter().map(|partition| {
+        let (topic, index) = partition;
+        format!("{topic}:{index}={}", partition_state(request, topic, commit_in(partition)))
+    });
+    Ok(Preview {
+        group: group.id.to_string(),
+        members: group.members,
+        offsets: offsets.collect(),
+        left_out: selected.len() - current.len(),
+        states: states.collect(),
+    })
+}
+
+/// The partitions that the fields `topic` and `partition` select. There is at least one.
+fn select(request: &PageRequest, group: &GroupLag, target: Position) -> Result<BTreeSet<Partition>, HttpError> {
+    let topic = request.param("topic").trim();
+    let index = request.param("partition");
+    let image = request.services().image();
+    let known = group.partitions.iter().map(|lag| partition_key(&lag.partition));
+    let known = BTreeSet::from_iter(known.filter(|(name, _)| topic.is_empty() || name == topic));
+    let mut selected: BTreeSet<Partition> = if !topic.is_empty() && (known.is_empty() || !index.is_empty()) {
+        let found = topics::find(request, topic, Operation::Describe).map_err(|error| error.in_field("topic"))?;
+        (0..).take(found.partitions.len()).map(|index| (topic.to_owned(), index)).collect()
+    } else {
+        reset::partitions(&known, target, |name| image.topic(name).map_or(0, |topic| topic.partitions.len()))
+    };
+    if selected.is_empty() {
+        return Err(HttpError::invalid("topic", "The group has no committed offsets. Enter the topic that it reads."));
+    }
+    selected.retain(|(_, found)| index.is_empty() || found.to_string() == index);
+    if selected.is_empty() {
+        return Err(HttpError::invalid("partition", format!("There is no partition {index}.")));
+    }
+    Ok(selected)
+}
+
+/// The group's commit, or else the first offset, in each of these partitions that is online.
+fn current_offsets(
+    request: &PageRequest,
+    partitions: &BTreeSet<Partition>,
+    lags: &BTreeMap<Partition, &PartitionLag>,
+) -> BTreeMap<Partition, i64> {
+    let mut current = BTreeMap::new();
+    let mut unknown = LeaderIds::new();
+    for partition in partitions {
+        let Some(leader) = brokers::leader(request, &partition.0, PartitionIndex(partition.1)) else { continue };
+        match lags.get(partition) {
+            Some(lag) if lag.end.is_none() => {}
+            Some(lag) => _ = current.insert(partition.clone(), lag.position().unwrap_or(Offset::ZERO).0),
+            None => _ = unknown.insert(partition.clone(), leader),
+        }
+    }
+    let ranges = request.wait(request.admin.offset_ranges(&unknown)).found;
+    current.extend(ranges.into_iter().map(|(partition, offsets)| (partition, offsets.start)));
+    current
 }
 
 /// What the new offset of a partition was chosen for: the id of its topic, and the group's commit.
@@ -149,10 +202,11 @@ impl Page for Preview {
                 (table("New offsets", &COLUMNS, html! { @for row in rows { tr {
                     th scope="row" { (row.topic) }
                     td.number { (row.partition) }
-                    td.number { (count(row.from)) }
+                    td.number { @if row.has_commit { (count(row.from)) } @else { "no commit" } }
                     td.number { (count(row.to)) }
                     td { @match row.to.saturating_sub(row.from) {
-                        0 => "none",
+                        0 if row.has_commit => "none",
+                        0 => "starts at the first offset",
                         skipped @ 1.. => { "skips " (counted(skipped, "record")) }
                         repeated => { "reads " (counted(repeated.unsigned_abs(), "record")) " again" }
                     } }
@@ -196,6 +250,9 @@ fn try_reset(submission: &Submission) -> Result<String, HttpError> {
         let (partition, offset) = parse_position(request, line).map_err(|error| error.in_field("plan"))?;
         commits.insert(partition_key(&partition), (offset.0, String::new()));
     }
+    if commits.is_empty() {
+        return Err(HttpError::invalid("plan", "Enter at least one line as TOPIC,PARTITION,OFFSET."));
+    }
     check_unchanged(submission, id, &commits)?;
     commit(request, id, &commits).map_err(|error| {
         let error = error.cause();
@@ -204,7 +261,7 @@ fn try_reset(submission: &Submission) -> Result<String, HttpError> {
         ))
     })?;
     info!(group = %id, client_id = CLIENT_ID, principal = %request.viewer.principal(), user = request.viewer.user(), "offsets reset from the console");
-    Ok(group_address(id))
+    Ok(Done::OffsetsReset.at(&group_address(id)))
 }
 
 /// Checks that the partitions of the plan are as its preview showed them. Lines that the user has added had no preview.
@@ -271,5 +328,5 @@ fn try_delete(submission: &Submission) -> Result<String, HttpError> {
     submission.confirm(id)?;
     brokers::change(request, Destination::Group(id), async |admin| admin.delete_group(id).await)?;
     info!(group = id, client_id = CLIENT_ID, principal = %request.viewer.principal(), user = request.viewer.user(), "group deleted from the console");
-    Ok("groups".to_owned())
+    Ok(Done::GroupDeleted.at("groups"))
 }

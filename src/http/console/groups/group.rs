@@ -11,7 +11,7 @@ use crate::client::admin::{Group, GroupLag, Member, PartitionLag};
 use crate::client_metrics::ClientReport;
 use crate::console::html::chart::{Chart, Unit, charts};
 use crate::console::html::form::{Form, hidden};
-use crate::console::html::layout::{Head, Section, live, tile};
+use crate::console::html::layout::{Head, Section, advice, live, tile};
 use crate::console::html::table::{Column, first, paged, table};
 use crate::console::html::text::{count, name};
 use crate::console::page::Page;
@@ -21,7 +21,9 @@ use crate::console::{brokers, client_metrics};
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::tools::diagnosis::{Facts, Remark, diagnose};
+use crate::tools::losses;
 use crate::types::{GroupKind, TimestampMs, TopicPartition};
+use crate::wire::dead_letter_headers::REDRIVE_GROUP;
 use maud::{Html, html};
 use serde::Serialize;
 use std::collections::{BTreeSet, HashMap};
@@ -228,7 +230,7 @@ impl Page for GroupPage {
         html! {
             (live("figures", html! {
                 @for remark in &self.remarks {
-                    p.diagnosis { (remark.text(SUBJECT)) }
+                    p.diagnosis { (SUBJECT) " " (remark.fact) ". " (advice(&remark.advice)) }
                     @if let Some((partition, offset)) = &remark.record { (self.skip_form(request, partition, *offset)) }
                 }
                 dl.tiles {
@@ -296,7 +298,8 @@ impl GroupPage {
         let (rows, more) = first(&self.members);
         html! {
             h2 { "Members" }
-            @if rows.is_empty() { p.empty { "This group has no members. Start a consumer with this group.id to add one." } } @else {
+            @if rows.is_empty() && self.group.id == REDRIVE_GROUP { p.empty { "This group needs no members." } }
+            @else if rows.is_empty() { p.empty { "This group has no members. Start a consumer with this group.id to add one." } } @else {
                 (table("Members", &COLUMNS, html! { @for row in rows { tr {
                     th scope="row" { (name(&row.client_id)) small { (name(row.instance_id.as_ref().unwrap_or(&row.id))) } }
                     td { (row.address) }
@@ -335,7 +338,9 @@ impl GroupPage {
                     (hidden("id", id))
                     (reset.field("to", "Reset offsets to").class("wide").select(MODES))
                     (reset.field("at", "Time, offset or number").hint("2026-12-24 18:30, 15min, 42, -10").class("wide time").text())
-                    (reset.field("topic", "Topic").select([("", "all")].into_iter().chain(topics.iter().map(|topic| (*topic, *topic)))))
+                    @if topics.is_empty() { (reset.field("topic", "Topic").required().text()) } @else {
+                        (reset.field("topic", "Topic").select([("", "all")].into_iter().chain(topics.iter().map(|topic| (*topic, *topic)))))
+                    }
                     button { "Preview reset" }
                 })))
             }
@@ -350,6 +355,7 @@ fn delete_form(request: &PageRequest, id: &str) -> Html {
             (delete.panel("Delete group", delete.post("group/delete", html! {
                 (hidden("id", id))
                 p.whole { "This deletes the group and its offsets. It cannot be undone." }
+                @if let Some(loss) = losses::for_group(id) { p.whole.problem { (loss) } }
                 (delete.field("name", "Type the group's name to confirm").class("wide").text())
                 button.danger { "Delete group" }
             })))

@@ -37,10 +37,11 @@ pub(super) fn head(request: &PageRequest, id: &str, current: &'static str) -> He
 pub(super) fn build(request: &PageRequest) -> Result<GroupSettings, HttpError> {
     let id = authorized_id(request, Operation::DescribeConfigs)?;
     let image = request.services().image();
-    let mut entries =
-        group_entries(image.group_configs.get(id).unwrap_or(&BTreeMap::new()), &request.services().partitions.config());
+    let config = request.services().partitions.config();
+    let mut entries = group_entries(image.group_configs.get(id).unwrap_or(&BTreeMap::new()), &config);
     entries.retain(|entry| PREFIXES.iter().any(|prefix| entry.name.starts_with(prefix)));
-    Ok(GroupSettings { group: id.to_owned(), settings: entries.into_iter().map(Setting::new).collect() })
+    let settings = entries.into_iter().map(|entry| Setting::new(entry, &config)).collect();
+    Ok(GroupSettings { group: id.to_owned(), settings })
 }
 
 pub(super) async fn change(submission: Submission) -> Response {

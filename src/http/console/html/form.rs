@@ -1,6 +1,6 @@
 //! Renders forms. A form that was rejected keeps its input, and shows the error beside the field that is wrong.
 
-use crate::console::request::{PageRequest, Rejection};
+use crate::console::request::{CONFIRMED, PageRequest, Rejection};
 use maud::{Html, html};
 use std::sync::atomic::Ordering;
 
@@ -65,7 +65,15 @@ impl<'a> Form<'a> {
     /// The error, unless it has been rendered.
     fn error(&self) -> Html {
         let unshown = self.rejection().filter(|rejection| !rejection.is_shown.swap(true, Ordering::Relaxed));
-        html! { @if let Some(rejection) = unshown { p.error #error role="alert" { (rejection.error.message) } } }
+        html! { @if let Some(Rejection { error, .. }) = unshown {
+            p.error #error role="alert" { (error.message) }
+            @if error.field == Some(CONFIRMED) {
+                label.check.whole {
+                    input type="checkbox" name=(CONFIRMED) value=(error.message) aria-describedby="error" autofocus;
+                    "I agree. Do it when I click the same button again"
+                }
+            }
+        } }
     }
 }
 

@@ -116,8 +116,10 @@ impl Frame<'_> {
                                 span title="Cluster ID" { (cluster) }
                             }
                         }
+                        @if let Some(query) = self.logout_query() { a.logout href=(format!("./?{query}")) { "Log out" } }
                     }
                     main #content {
+                        p #stale role="status" {}
                         h1 { (head.heading) }
                         @if let Some(note) = self.note_for_anonymous() { (note) }
                         @if !tabs.is_empty() {
@@ -134,7 +136,6 @@ impl Frame<'_> {
                         button.plain #switch-zone type="button" hidden { "Use UTC" }
                         button.plain #pause type="button" hidden { "Pause refreshing" }
                         @if is_read_only { span { (READ_ONLY) } }
-                        span #stale role="status" {}
                         @if is_live(content) {
                             noscript { a href=(self.address.with("refresh", "10")) { "Refresh every 10 seconds" } }
                         }
@@ -146,6 +147,11 @@ impl Frame<'_> {
 
     fn user(&self) -> Option<&str> {
         self.access?.1.user()
+    }
+
+    fn logout_query(&self) -> Option<String> {
+        let (running, viewer) = self.access?;
+        viewer.logout_query(&running.context.services.config.admin)
     }
 
     /// Why a viewer without a login sees little, and how to see more.
@@ -169,8 +175,13 @@ impl Frame<'_> {
         let has_mirrors = self.access.is_some_and(|(running, _)| !running.context.services.config.mirrors.is_empty());
         let has_bucket = self.access.is_some_and(|(running, _)| running.context.services.config.tier.url.is_some());
         let has_schemas = self.access.is_some_and(|(running, _)| running.context.registry.is_some());
-        let optional =
-            [(Section::Mirrors, has_mirrors), (Section::Bucket, has_bucket), (Section::Schemas, has_schemas)];
+        let is_broker = self.access.is_none_or(|(running, _)| running.context.services.broker.is_some());
+        let optional = [
+            (Section::Mirrors, has_mirrors),
+            (Section::Bucket, has_bucket),
+            (Section::Schemas, has_schemas),
+            (Section::Brokers, is_broker),
+        ];
         let is_configured = |section| !optional.contains(&(section, false));
         html! {
             nav aria-label="Sections" {
@@ -197,6 +208,42 @@ pub(in crate::console) fn is_live(content: &Html) -> bool {
 /// A labelled value, in a `dl.tiles`.
 pub(in crate::console) fn tile(name: &str, value: impl maud::ToHtml) -> Html {
     html! { div.tile { dt { (name) } dd { (value) } } }
+}
+
+/// Advice, with the commands between its backticks as code.
+pub(in crate::console) fn advice(text: &str) -> Html {
+    let mut pieces = Vec::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once('`')
+        && let Some(length) = command_length(after)
+    {
+        pieces.push((before, &after[..length]));
+        rest = &after[length + 1..];
+    }
+    html! { @for (before, command) in pieces { (before) code { (command) } } (rest) }
+}
+
+/// The position of the backtick that ends a command. One within a shell's quotes belongs to a name.
+fn command_length(text: &str) -> Option<usize> {
+    let mut is_quoted = false;
+    let mut letters = text.char_indices();
+    while let Some((at, letter)) = letters.next() {
+        match letter {
+            '`' if !is_quoted => return Some(at),
+            '\\' if !is_quoted => _ = letters.next(),
+            '\'' => is_quoted = !is_quoted,
+            _ => {}
+        }
+    }
+    None
+}
+
+/// An address with a port. A line breaks before it rather than within it, and never within the port.
+pub(in crate::console) fn endpoint(address: &str) -> Html {
+    html! { span.endpoint { @match address.rsplit_once(':') {
+        Some((host, port)) => { (host) span { ":" (port) } }
+        None => (address),
+    } } }
 }
 
 /// How good a state is.
@@ -270,5 +317,18 @@ pub(in crate::console) fn empty(address: &Address, what: &str, hint: Html) -> Ht
                 wanted => { "No " (what) " contains “" (wanted) "”. Clear the filter to list all." }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_in_advice_keeps_the_backticks_of_its_names() {
+        let shown = |text| advice(text).into_string();
+        assert_eq!(shown("Run `a <b>` or `c`."), "Run <code>a &lt;b&gt;</code> or <code>c</code>.");
+        assert_eq!(shown(r"`seek 'a`'\''`b'` now").matches('`').count(), 2);
+        assert_eq!(shown("One ` stays"), "One ` stays");
     }
 }

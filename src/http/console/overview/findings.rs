@@ -20,10 +20,16 @@ pub(super) fn find(request: &PageRequest, snapshot: &Snapshot, reports: &Reports
     let mut findings = Vec::new();
     if request.may_describe(Resource::Cluster) {
         findings.extend(check_cluster(request, snapshot, reports));
+    } else {
+        findings.extend(check_visible_topics(request, snapshot, reports));
     }
     // Each of these leaves out what the viewer may not see.
     findings.extend(check_share_groups(request, reports));
     findings.extend(check_applications(request, snapshot, reports));
+    // A node that is only a controller has no page of brokers.
+    for finding in findings.iter_mut().filter(|_| request.services().broker.is_none()) {
+        finding.link.take_if(|link| link.as_str() == "cluster");
+    }
     // Nothing else can be repaired without a controller.
     findings.sort_by_key(|finding| (finding.harm, finding.kind != "no_controller"));
     findings
@@ -40,6 +46,17 @@ fn check_cluster(request: &PageRequest, snapshot: &Snapshot, reports: &Reports) 
     let others = assessment.others.into_iter().map(|other| other.finding);
     let all = assessment.causes.into_iter().chain(assessment.effects).chain(others).chain(unchecked);
     all.map(|finding| Finding { problem: sentence(&finding.problem), ..finding }).collect()
+}
+
+/// What the faults of the cluster mean for the viewer's topics, without their causes. Any client learns as much from Metadata.
+fn check_visible_topics(request: &PageRequest, snapshot: &Snapshot, reports: &Reports) -> Vec<Finding> {
+    let mut examined = examine(request, &snapshot.image, reports);
+    examined.survey.partitions.retain(|(topic, _), _| request.may_describe(Resource::Topic(topic)));
+    let effects = examined.assess(None).effects.into_iter().map(|finding| {
+        let next_step = "Tell an administrator of the cluster.".to_owned();
+        Finding { problem: sentence(&finding.problem), next_step, ..finding }.at("topics")
+    });
+    effects.collect()
 }
 
 /// A phrase of `klamm cluster health` as a sentence. One that begins with the name of a partition keeps its case.

@@ -5,7 +5,7 @@ mod findings;
 
 use super::groups::{self, GroupRow, Groups};
 use super::html::chart::{Chart, Unit, charts};
-use super::html::layout::{Head, Section, Tone, badge, live, tile};
+use super::html::layout::{Head, Section, Tone, advice, badge, live, tile};
 use super::html::table::{Column, table};
 use super::html::text::{at_least, bytes, count};
 use super::page::Page;
@@ -183,7 +183,7 @@ impl Overview {
                     (harm(finding.harm))
                     div {
                         p.what { @match &finding.link { Some(link) => a href=(link) { (finding.problem) }, None => (finding.problem) } }
-                        @if !finding.next_step.is_empty() { p.note { (finding.next_step) } }
+                        @if !finding.next_step.is_empty() { p.note { (advice(&finding.next_step)) } }
                     }
                 } } }
             }

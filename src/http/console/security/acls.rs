@@ -4,6 +4,7 @@ use super::section::{authorize_change, error, head, may_change};
 use crate::client::text;
 use crate::console::address::Address;
 use crate::console::forward::{check, send};
+use crate::console::html::done::Done;
 use crate::console::html::form::{Form, hidden};
 use crate::console::html::layout::{Head, Tone, badge, empty, live, name_filter};
 use crate::console::html::table::{Column, paged, table};
@@ -168,7 +169,7 @@ async fn try_create(submission: &Submission) -> Result<String, HttpError> {
         user = submission.request.viewer.user(),
         "ACL created from the console"
     );
-    Ok("acls".into())
+    Ok(Done::AclAdded.at("acls"))
 }
 
 fn parse(submission: &Submission) -> Result<Acl, HttpError> {
@@ -226,5 +227,5 @@ async fn try_delete(submission: &Submission) -> Result<String, HttpError> {
         user = submission.request.viewer.user(),
         "ACL deleted from the console"
     );
-    Ok("acls".into())
+    Ok(Done::AclDeleted.at("acls"))
 }

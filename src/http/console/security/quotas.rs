@@ -5,6 +5,7 @@ use crate::client::text;
 use crate::config::to_number;
 use crate::console::address::Address;
 use crate::console::forward::{check, send};
+use crate::console::html::done::Done;
 use crate::console::html::form::{Form, hidden};
 use crate::console::html::layout::{Head, empty, live, name_filter};
 use crate::console::html::table::{Column, paged, table};
@@ -157,7 +158,8 @@ async fn try_set(submission: &Submission) -> Result<String, HttpError> {
         user = submission.request.viewer.user(),
         "quota changed from the console"
     );
-    Ok("quotas".into())
+    let done = if submission.text("entity").is_empty() { Done::QuotaSet } else { Done::QuotaDeleted };
+    Ok(done.at("quotas"))
 }
 
 fn parse_entity(submission: &Submission, quota: &str) -> Result<Entity, HttpError> {

@@ -5,17 +5,19 @@ use crate::client::{salted_password, text};
 use crate::console::address::{Address, encoded};
 use crate::console::clients;
 use crate::console::forward::{check, send};
+use crate::console::html::done::Done;
 use crate::console::html::form::{Form, hidden};
 use crate::console::html::layout::{Head, Tone, badge, empty, live, name_filter};
 use crate::console::html::table::{Column, paged, table};
-use crate::console::html::text::{count, list, name};
+use crate::console::html::text::{count, counted, list, name};
 use crate::console::page::Page;
-use crate::console::request::PageRequest;
+use crate::console::request::{CONFIRMED, PageRequest};
 use crate::console::submission::Submission;
 use crate::error::HttpError;
 use crate::metadata::ScramMechanism;
 use crate::security::sasl::scram::ITERATIONS_MIN;
 use crate::security::{Operation, Resource};
+use crate::tools::losses::ACLS_REMAIN;
 use axum::response::Response;
 use kafka_protocol::messages::AlterUserScramCredentialsRequest;
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
@@ -92,14 +94,13 @@ impl Page for Users {
             div.toolbar {
                 (name_filter(&request.address, "users", html! {}))
                 @if may_change {
-                    (set.panel("Add user or change password", set.post("users", html! {
+                    (set.panel("Add user", set.post("users", html! {
                         (set.field("user", "Name").class("wide").required().text())
                         (set.field("password", "Password").class("wide").required().password())
-                        button { "Save user" }
+                        button { "Add user" }
                     })))
                 }
             }
-            @if request.address.query.has("saved") { p.well role="status" { "Saved the password." } }
             (live("list", html! {
                 @if rows.is_empty() { (empty(&request.address, "user name", html! { "There are no SCRAM users." })) } @else {
                     (table("Users", &COLUMNS[..if may_change { 5 } else { 4 }], html! { @for user in rows { tr {
@@ -107,18 +108,56 @@ impl Page for Users {
                         td { (list(&user.mechanisms)) }
                         td.number { a href=(format!("acls?q=User%3A{}", encoded(&user.name))) { (count(user.acls)) } }
                         td.number { (count(user.connections)) }
-                        @if may_change { td {
-                            (Form::new(request, &format!("delete {}", user.name)).confirm("Delete", "users/delete", html! {
-                                (hidden("user", &user.name))
-                                button.danger { "Delete user" }
-                            }))
-                        } }
+                        @if may_change { td { (user.password_form(request)) (user.delete_form(request)) } }
                     } } }))
                 }
                 (links)
             }))
             (error(request, Operation::Alter))
         }
+    }
+}
+
+impl User {
+    fn password_form(&self, request: &PageRequest) -> Html {
+        let id = format!("password {}", self.name);
+        let form = Form::new(request, &id);
+        let fields = html! {
+            (hidden("user", &self.name))
+            (hidden(CONFIRMED, replacement(&self.name)))
+            (form.field("password", "New password").required().password())
+            button { "Save password" }
+        };
+        form.confirm("Change password", "users", fields)
+    }
+
+    fn delete_form(&self, request: &PageRequest) -> Html {
+        let fields = html! {
+            (hidden("user", &self.name))
+            @if self.acls > 0 { p.whole { (ACLS_REMAIN) } }
+            button.danger { "Delete user" }
+        };
+        Form::new(request, &format!("delete {}", self.name)).confirm("Delete", "users/delete", fields)
+    }
+}
+
+fn replacement(user: &str) -> String {
+    format!("User {} exists already. Clients with the old password will no longer be able to log in.", name(user))
+}
+
+/// Asks before a password replaces another one, or opens rights that may have been meant for an earlier user with this name.
+fn ask_about_name(submission: &Submission, user: &str) -> Result<(), HttpError> {
+    let image = submission.request.services().image();
+    if image.scram_users.contains_key(user) {
+        return submission.ask(&replacement(user));
+    }
+    match image.acls.iter().filter(|acl| acl.principal.strip_prefix("User:") == Some(user)).count() {
+        0 => Ok(()),
+        acls => submission.ask(&format!(
+            "The new user gets the {} that User:{} has already, perhaps from a deleted user with this name.",
+            counted(acls, "ACL"),
+            name(user)
+        )),
     }
 }
 
@@ -129,7 +168,10 @@ pub(super) async fn set(submission: Submission) -> Response {
 
 async fn try_set(submission: &Submission) -> Result<String, HttpError> {
     authorize_change(&submission.request, Operation::Alter)?;
-    let user = submission.text("user");
+    // The form in a user's row has the exact name, which a client may have created with spaces around it.
+    let exact = submission.fields.get("user");
+    let exists = submission.request.services().image().scram_users.contains_key(exact);
+    let user = if exists { exact } else { exact.trim() };
     let password = submission.fields.get("password");
     if user.is_empty() || user.starts_with("User:") {
         return Err(HttpError::invalid("user", "Enter the user's name, without User: in front."));
@@ -137,6 +179,7 @@ async fn try_set(submission: &Submission) -> Result<String, HttpError> {
     if password.is_empty() {
         return Err(HttpError::invalid("password", "Enter a password."));
     }
+    ask_about_name(submission, user)?;
     // A request can contain a user only once.
     for mechanism in ScramMechanism::ALL {
         let password = password.to_owned();
@@ -151,7 +194,7 @@ async fn try_set(submission: &Submission) -> Result<String, HttpError> {
         alter(&submission.request, AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion]))
             .await?;
     }
-    Ok("users?saved=1".into())
+    Ok(Done::PasswordSaved.at("users"))
 }
 
 pub(super) async fn delete(submission: Submission) -> Response {
@@ -162,12 +205,17 @@ pub(super) async fn delete(submission: Submission) -> Response {
 async fn try_delete(submission: &Submission) -> Result<String, HttpError> {
     authorize_change(&submission.request, Operation::Alter)?;
     let user = submission.fields.get("user");
+    if submission.request.viewer.user() == Some(user) {
+        return Err(HttpError::conflict(
+            "You cannot delete the user as whom you are logged in, because nobody might be left to manage users. Log in as another one.",
+        ));
+    }
     let image = submission.request.services().image();
     for mechanism in image.scram_users.get(user).ok_or_else(|| HttpError::not_found(&format!("user {user}")))?.keys() {
         let deletion = ScramCredentialDeletion::default().with_name(text(user)).with_mechanism(mechanism.code());
         alter(&submission.request, AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion])).await?;
     }
-    Ok("users".into())
+    Ok(Done::UserDeleted.at("users"))
 }
 
 async fn alter(request: &PageRequest, change: AlterUserScramCredentialsRequest) -> Result<(), HttpError> {

@@ -3,11 +3,12 @@
 use super::{find, find_previewed, list, settings};
 use crate::client::admin::LeaderIds;
 use crate::client::topic_name;
-use crate::config::{TOPIC_SETTINGS, check_topic_configs, unknown_name, without_unit};
+use crate::config::{TOPIC_SETTINGS, check_topic_configs, topic_entries, unknown_name, with_unit, without_unit};
 use crate::console::address::{Address, encoded};
 use crate::console::brokers::{self, CHANGE_TIMEOUT};
 use crate::console::forward::CLIENT_ID;
 use crate::console::forward::{TIMEOUT_MS, check, send};
+use crate::console::html::done::Done;
 use crate::console::request::PageRequest;
 use crate::console::setting_form::{self, ResourceType};
 use crate::console::submission::Submission;
@@ -107,10 +108,33 @@ async fn try_change(submission: &Submission, topic: &str) -> Result<String, Http
 }
 
 async fn set(submission: &Submission, topic: &str) -> Result<String, HttpError> {
-    find(&submission.request, topic, Operation::AlterConfigs)?;
+    let found = find(&submission.request, topic, Operation::AlterConfigs)?;
     let name = submission.text("name");
+    if submission.fields.has("reset")
+        && let Some(value) = default_that_keeps_less(&submission.request, &found, name)
+    {
+        submission.ask(&format!("A reset makes {name} {value}. The topic can then lose records that it keeps now."))?;
+    }
     setting_form::save(submission, ResourceType::Topic, topic, setting_value).await?;
     Ok(format!("topics/{topic}/settings?saved={name}#{name}", name = encoded(name)))
+}
+
+/// The value that a setting would have after a reset, if it lets retention or compaction remove more records than the current one.
+fn default_that_keeps_less(request: &PageRequest, topic: &Topic, name: &str) -> Option<String> {
+    let config = request.services().partitions.config();
+    let value = |overrides: &BTreeMap<String, String>| {
+        topic_entries(overrides, &config).into_iter().find(|entry| entry.name == name)?.value
+    };
+    let current = value(&topic.configs)?;
+    let default = value(&BTreeMap::new())?;
+    match name {
+        "cleanup.policy" => default.split(',').any(|policy| !current.contains(policy.trim())).then_some(default),
+        "retention.ms" | "retention.bytes" => {
+            let limit = |text: &str| text.parse::<i64>().ok().filter(|limit| *limit >= 0).unwrap_or(i64::MAX);
+            (limit(&default) < limit(&current)).then(|| with_unit(name, limit(&default)).unwrap_or(default))
+        }
+        _ => None,
+    }
 }
 
 async fn grow(submission: &Submission, topic: &str) -> Result<String, HttpError> {
@@ -123,7 +147,7 @@ async fn grow(submission: &Submission, topic: &str) -> Result<String, HttpError>
         check(&submission.request, result.error_code, result.error_message.as_deref())
             .map_err(|error| error.in_field("value"))?;
     }
-    Ok(format!("topics/{topic}"))
+    Ok(Done::PartitionsAdded.at(&format!("topics/{topic}")))
 }
 
 async fn delete(submission: &Submission, topic: &str) -> Result<String, HttpError> {
@@ -135,14 +159,14 @@ async fn delete(submission: &Submission, topic: &str) -> Result<String, HttpErro
     for result in send(&submission.request, 6, change).await?.responses {
         check(&submission.request, result.error_code, result.error_message.as_deref())?;
     }
-    Ok("topics".into())
+    Ok(Done::TopicDeleted.at("topics"))
 }
 
 async fn empty(submission: &Submission, name: &str) -> Result<String, HttpError> {
     let topic = find_previewed(submission, name, Operation::Delete)?;
     submission.confirm(name)?;
     submission.request.blocking(move |request| delete_records(request, &topic)).await?;
-    Ok(format!("topics/{name}"))
+    Ok(Done::RecordsDeleted.at(&format!("topics/{name}")))
 }
 
 /// Deletes all records of a topic at the leaders of its partitions. Blocks the calling thread.

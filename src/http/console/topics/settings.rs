@@ -12,6 +12,7 @@ use crate::console::setting_form;
 use crate::console::settings::{COLUMNS, Setting, SettingSource};
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
+use crate::tools::losses;
 use crate::types::is_internal;
 use maud::{Html, html};
 use serde::Serialize;
@@ -38,11 +39,12 @@ pub(super) struct TopicSettings {
 
 pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicSettings, HttpError> {
     let topic = find(request, name, Operation::DescribeConfigs)?;
-    let entries = topic_entries(&topic.configs, &request.services().partitions.config());
+    let config = request.services().partitions.config();
+    let entries = topic_entries(&topic.configs, &config);
     Ok(TopicSettings {
         topic: name.into(),
         partitions: topic.partitions.len(),
-        settings: entries.into_iter().map(Setting::new).collect(),
+        settings: entries.into_iter().map(|entry| Setting::new(entry, &config)).collect(),
         state: previewed_state(&topic),
     })
 }
@@ -101,6 +103,7 @@ impl TopicSettings {
                 (hidden("what", what))
                 (form.previewed(PREVIEWED, &self.state))
                 p.whole { (warning) " This cannot be undone." }
+                @if let Some(loss) = losses::for_topic(&self.topic) { p.whole.problem { (loss) } }
                 (form.field("name", "Type the topic's name to confirm").class("wide").required().text())
                 button.danger { (title) }
             };
