@@ -6,9 +6,9 @@ use super::{Facts, IsVisible, Weight, diagnose};
 use crate::client::admin::{Admin, ask_each};
 use crate::client::security::Resource;
 use crate::client::{Destination, Error};
-use crate::redrive;
 use crate::types::text::{count, counted, duration, group_address, name};
 use crate::types::{Finding, Harm};
+use crate::wire::dead_letter_headers::REDRIVE_GROUP;
 use klamm_services::applications::query::{Backlog, Query};
 use serde::de::DeserializeOwned;
 use std::cmp::Reverse;
@@ -45,7 +45,7 @@ pub async fn application_findings(
 ) -> Vec<Finding> {
     let Applications { coordinators, mut backlogs, dead_letter_topics } = applications;
     // The group of the redrives has no consumers to start. The finding about dead letters covers its lag.
-    backlogs.retain(|backlog| backlog.group != redrive::GROUP);
+    backlogs.retain(|backlog| backlog.group != REDRIVE_GROUP);
     let troubled: Vec<String> = ask_all(admin, &coordinators, &Query::TroubledGroups).await;
     let troubled = BTreeSet::from_iter(troubled.into_iter().filter(|id| is_visible(Resource::Group(id))));
     let mut findings = Vec::new();
@@ -124,7 +124,7 @@ async fn dead_letters(admin: &Admin, topics: &BTreeSet<String>) -> Result<Vec<Fi
     if ranges.is_empty() {
         return Ok(Vec::new());
     }
-    let commits = Admin::new(admin.router().with_timeout(COMMITS_TIMEOUT)).committed(redrive::GROUP).await.ok();
+    let commits = Admin::new(admin.router().with_timeout(COMMITS_TIMEOUT)).committed(REDRIVE_GROUP).await.ok();
     let mut counts: BTreeMap<&str, i64> = BTreeMap::new();
     for (partition, offsets) in &ranges {
         let sent = commits.as_ref().and_then(|commits| commits.get(partition)).copied().unwrap_or(0);
