@@ -212,7 +212,8 @@ impl Producer {
             .get(&partition)
             .is_some_and(|batch| batch.records_bytes() + message_bytes > self.batch_bytes_max)
         {
-            self.flush().await?;
+            // Boxed, because the future of a flush is large, and callers would move it for every record.
+            Box::pin(self.flush()).await?;
         }
         let compression = self.settings.compression;
         let batch =
@@ -226,7 +227,7 @@ impl Producer {
         let is_full = batch.records_bytes() >= BATCH_BYTES;
         self.buffered_bytes += batch.records_bytes() - before;
         if is_full || self.buffered_bytes >= BUFFERED_BYTES_MAX {
-            self.flush().await?;
+            Box::pin(self.flush()).await?;
         }
         Ok(())
     }

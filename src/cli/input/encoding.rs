@@ -183,8 +183,9 @@ impl Encoders {
 
     /// Checks that no header names a schema for a field that gets an id in front. Readers would take that id for data.
     pub(crate) fn check_headers(&self, headers: &[(&[u8], Option<&[u8]>)]) -> Result<(), Failure> {
-        for (encoder, part) in self.by_part.iter().zip([Part::Key, Part::Value]) {
-            if encoder.is_some() && headers.iter().any(|(name, _)| *name == part.header().as_bytes()) {
+        for (name, _) in headers {
+            let is_named = |part: &Part| self.by_part[*part as usize].is_some() && *name == part.header().as_bytes();
+            if let Some(part) = [Part::Key, Part::Value].into_iter().find(is_named) {
                 let header = part.header();
                 return Err(usage(format!(
                     "the header {header} names a schema: remove it, or copy the bytes with `klamm consume --raw`"

@@ -53,8 +53,8 @@ impl JsonRecord {
             restore_text(&mut object, line, name);
         }
         restore_headers(&mut object, line);
-        let key = take_bytes(&mut object, &["key"])?.flatten();
-        let value = take_bytes(&mut object, &["value", "payload"])?;
+        let key = take_bytes(&mut object, &["key", "key_base64"])?.flatten();
+        let value = take_bytes(&mut object, &["value", "value_base64", "payload", "payload_base64"])?;
         let headers = take_headers(&mut object)?;
         let timestamp = match object.remove("ts") {
             None | Some(Value::Null) => None,
@@ -81,6 +81,10 @@ fn take_decoding(
     part: &str,
     name: &str,
 ) -> Result<Option<Decoding>, String> {
+    // Most records have no such field, and building all their names would cost more than parsing the record.
+    if !object.keys().any(|field| field.strip_prefix(part).is_some_and(|rest| rest.starts_with('_'))) {
+        return Ok(None);
+    }
     // `klamm consume` adds the type, and writes the JSON itself. A download of the console has it in a string.
     let is_embedded = object.remove(&format!("{part}_schema_type")).is_some();
     let [id, guid] = ["id", "guid"].map(|kind| object.remove(&format!("{part}_schema_{kind}")).unwrap_or_default());
@@ -152,11 +156,11 @@ fn take_headers(object: &mut Map<String, Value>) -> Result<Vec<Header>, String> 
     Ok(exact)
 }
 
-/// Removes a field that has one of these names, with or without `_base64`. `Some(None)` is an explicit `null`.
+/// Removes a field that has one of these names. `Some(None)` is an explicit `null`.
 fn take_bytes(object: &mut Map<String, Value>, names: &[&str]) -> Result<Option<Option<Vec<u8>>>, String> {
     let mut found = None;
-    for name in names.iter().flat_map(|name| [(*name).to_owned(), format!("{name}_base64")]) {
-        let Some(field) = object.remove(&name) else { continue };
+    for name in names {
+        let Some(field) = object.remove(*name) else { continue };
         let bytes = match field {
             Value::String(text) if name.ends_with("_base64") => {
                 Some(BASE64_STANDARD.decode(text).map_err(|error| format!("{name} is not valid base64: {error}"))?)
@@ -164,7 +168,7 @@ fn take_bytes(object: &mut Map<String, Value>, names: &[&str]) -> Result<Option<
             field if name.ends_with("_base64") && !field.is_null() => return Err(format!("{name} must be a string")),
             field => bytes(field),
         };
-        if let Some((other, _)) = found.replace((name.clone(), bytes)) {
+        if let Some((other, _)) = found.replace((name, bytes)) {
             return Err(format!("{other} and {name} are the same field: remove one of them"));
         }
     }

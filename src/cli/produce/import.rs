@@ -136,6 +136,10 @@ impl<'a> Import<'a> {
 
     /// The next piece of input. Buffered records are sent if it takes longer than [`LINGER`].
     async fn receive<T>(&mut self, input: &mut mpsc::Receiver<T>) -> Result<Option<T>, Failure> {
+        // A timer for each row of a table would take a large part of the time.
+        if let Ok(piece) = input.try_recv() {
+            return Ok(Some(piece));
+        }
         if let Ok(piece) = timeout(LINGER, input.recv()).await {
             return Ok(piece);
         }

@@ -165,7 +165,7 @@ fn read_rows(
             break;
         }
         let end = reader.position().byte();
-        let text = reader.get_mut().take_row(end);
+        let text = reader.get_mut().take_row(end).to_vec();
         let has_stray_quote = has_stray_quote(&text, delimiter);
         if !has_stray_quote && cells.as_slice().trim().is_empty() {
             continue;

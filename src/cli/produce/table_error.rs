@@ -19,6 +19,8 @@ pub(super) enum TableError {
     OpenQuote(u64),
     #[error("the first row has no clear separator: remove any title above the header, or add --separator")]
     Separator,
+    #[error("the first row may be a title or the header: remove it, or else the empty line below it")]
+    AmbiguousHeader,
     #[error("the header has the column '{0}' twice: rename one")]
     Duplicate(String),
     #[error("there is no column '{0}': the first row must be the header, and has '{1}'")]

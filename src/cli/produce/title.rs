@@ -60,6 +60,9 @@ pub(super) fn read_start(
     if ahead.text(at).contains(&0) {
         return Err(TableError::NotText(NotText::Zeros));
     }
+    if ahead.may_begin_with_sentence() {
+        return Err(TableError::AmbiguousHeader);
+    }
     Ok(Start {
         separator: ahead.separator_of(at)?,
         bytes: ahead.bytes[header.range.start..].to_vec(),
@@ -112,6 +115,16 @@ impl Lookahead {
         names.len() > 1 && filled(&names) == names.len() && cells(self.text(1), separator).len() == names.len()
     }
 
+    /// Whether a first line that fits the table looks like a title, such as `Orders, March` above an empty line and `id,name`.
+    fn may_begin_with_sentence(&self) -> bool {
+        let Some(Ok(Some(separator))) = self.begins_cleanly().then(|| self.separator_of(0)) else { return false };
+        let second = cells(self.text(1), separator);
+        self.lines[1].follows_blank_line
+            && is_like_prose(&cells(self.text(0), separator))
+            && !is_like_prose(&second)
+            && !second.iter().any(|cell| is_empty(cell) || is_number(cell))
+    }
+
     /// Whether this line is the header, and those above it are a title.
     fn is_header(&self, at: usize, columns: &[String]) -> bool {
         let Ok(Some(separator)) = self.separator_of(at) else { return false };
@@ -128,6 +141,8 @@ impl Lookahead {
             && !names.iter().any(|name| is_empty(name) || is_number(name))
             && !names[0].starts_with(b"#")
             && titles.iter().all(is_title)
+            // A title has no numbers in its first column, but a narrower table above this one may.
+            && !titles.iter().skip(1).any(|line| filled(line) > 1 && is_number(line[0]))
             && !rows.is_empty();
         let has_column =
             |column: &String| names.iter().any(|name| unquoted(name).eq_ignore_ascii_case(column.trim().as_bytes()));
@@ -140,9 +155,8 @@ impl Lookahead {
             names.len() > 2,
             columns.iter().any(has_column),
         ];
-        // A blank after a separator suggests a sentence or an address, so that needs a second sign.
-        let is_like_prose = names.iter().any(|name| name.starts_with(b" "));
-        is_possible && signs.into_iter().filter(|sign| *sign).count() > usize::from(is_like_prose)
+        // Cells that look like a sentence need a second sign.
+        is_possible && signs.into_iter().filter(|sign| *sign).count() > usize::from(is_like_prose(names))
     }
 }
 
@@ -199,6 +213,11 @@ fn is_empty(cell: &[u8]) -> bool {
 /// The number of cells that are not empty.
 fn filled(cells: &[&[u8]]) -> usize {
     cells.iter().filter(|cell| !is_empty(cell)).count()
+}
+
+/// Whether a blank follows a separator, as in a sentence or an address.
+fn is_like_prose(cells: &[&[u8]]) -> bool {
+    cells.iter().skip(1).any(|cell| cell.starts_with(b" "))
 }
 
 /// Whether a cell is a number or a date.

@@ -4,8 +4,6 @@ use super::{Note, Objection, Record};
 use crate::schema::{Format, Part, Tagged, ask_briefly};
 use std::sync::Arc;
 
-const PARTS: [Part; 2] = [Part::Value, Part::Key];
-
 /// Returns the language of a subject's latest version, or `None` if there is no such subject. The error says why the registry has not
 /// answered. It runs on its own thread, and may block.
 pub type SubjectLookup = Arc<dyn Fn(&str) -> Result<Option<Format>, String> + Send + Sync>;
@@ -36,20 +34,26 @@ impl SubjectCheck {
     pub(super) fn check(&mut self, record: &Record<'_>, notes: &mut Vec<Note>) -> Result<(), Objection> {
         // A tombstone passes with any key, because it is the only way to delete a key that was written without a schema.
         let Some(value) = record.value else { return Ok(()) };
-        for (part, bytes) in PARTS.into_iter().zip([Some(value), record.key]) {
-            let at = part as usize;
-            let Some(bytes) = bytes.filter(|_| self.verdicts[at] != Verdict::Accepted) else { continue };
-            if Tagged::find(part, bytes, record.headers.iter().copied()).is_some() {
-                continue;
-            }
-            if self.verdicts[at] == Verdict::NotAsked {
-                self.verdicts[at] = self.ask(part, notes);
-            }
-            if let Verdict::Refused(format) = self.verdicts[at] {
-                return Err(Objection::NoSchema { part, subject: part.subject(&self.topic), format });
-            }
-        }
-        Ok(())
+        self.check_part(Part::Value, value, record, notes)?;
+        record.key.map_or(Ok(()), |key| self.check_part(Part::Key, key, record, notes))
+    }
+
+    fn check_part(
+        &mut self,
+        part: Part,
+        bytes: &[u8],
+        record: &Record<'_>,
+        notes: &mut Vec<Note>,
+    ) -> Result<(), Objection> {
+        let verdict = match self.verdicts[part as usize] {
+            Verdict::Accepted => return Ok(()),
+            _ if Tagged::find(part, bytes, record.headers.iter().copied()).is_some() => return Ok(()),
+            Verdict::NotAsked => self.ask(part, notes),
+            refused @ Verdict::Refused(_) => refused,
+        };
+        self.verdicts[part as usize] = verdict;
+        let Verdict::Refused(format) = verdict else { return Ok(()) };
+        Err(Objection::NoSchema { part, subject: part.subject(&self.topic), format })
     }
 
     fn ask(&mut self, part: Part, notes: &mut Vec<Note>) -> Verdict {

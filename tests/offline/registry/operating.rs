@@ -38,7 +38,7 @@ fn it_only_reads_while_another_registry_runs_and_then_takes_over() {
         "records",
         format!("{{\"subject\":\"s\",\"version\":1,\"magic\":1,\"keytype\":\"SCHEMA\"}}|{value}\nno|JSON\n"),
     );
-    shell.output("klamm topic create _schemas cleanup.policy=compact; klamm produce _schemas -K '|' < records");
+    shell.output("klamm topic create _schemas cleanup.policy=compact; klamm produce _schemas -K '|' --force < records");
     let other = shell.start("exec klamm consume _schemas -g schema-registry -X session.timeout.ms=6000");
     other.next_line();
     assert_eq!(registry.register("s", labelled(1))["id"], 41);

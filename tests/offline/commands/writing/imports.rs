@@ -139,6 +139,10 @@ fn a_table_with_a_title_gives_the_same_records_as_a_clean_one() {
         shell.write("in", ambiguous);
         shell.fails("klamm produce t --csv in", 2, "column 2 has no name");
     }
+    shell.write("in", "Orders, March\n\nid,name\n1,Ann\n");
+    shell.fails("klamm produce t --csv in", 2, "may be a title or the header");
+    shell.write("in", "a,b,\n1,2,\n,,\nx,y,z\np,q,r\n");
+    shell.fails("klamm produce two --csv in", 2, "row 4: column 3 has no name");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The place of a key, and the objections to a write, for `klamm produce` and the console's form.
 
+use crate::support::broker::Broker;
 use crate::support::console::{Console, query, start};
 use crate::support::programs::shell::Shell;
 use crate::support::registry::FakeRegistry;
@@ -130,4 +131,17 @@ fn the_topic_of_the_registry_is_written_only_by_force() {
     assert_asks(&console, "_schemas", "key=k&value=c", "force", "holds the schema registry");
     console.change("/topics/_schemas/send", "key=k&value=d&force=1");
     assert_eq!(shell.output("klamm consume _schemas -e -f %s"), "bd");
+}
+
+#[test]
+fn a_user_who_may_only_write_is_told_that_murmur2_is_assumed() {
+    let broker = Broker::start_ours(&[
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create t -p 3 cleanup.policy=compact; seq -f k%g:v 9 | klamm produce t -K:");
+    shell.output("klamm acl create --user ANONYMOUS --operation write --topic t");
+    let said = shell.output("echo k1: | klamm produce t -K: -Z 2>&1");
+    assert!(said.contains("murmur2, which is assumed, because you may not read"), "{said}");
 }
