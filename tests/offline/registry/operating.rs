@@ -106,7 +106,7 @@ fn mirrored_records_are_not_decoded_with_the_schema_that_has_their_id_here() {
 fn a_mirror_without_the_schemas_uses_other_ids_and_still_copies_a_topic_of_its_start() {
     let (source, registry, there) = start(Node::new(1));
     registry.register("orders-value", labelled(1));
-    there.output("echo 7 | klamm produce orders");
+    there.output("echo 7 | klamm produce orders --force");
     let toml =
         format!("[mirror.m]\nbrokers = '{}'\ntopics = 'orders|own'\n[topic.orders]\n[topic.own]", source.address());
     let (_target, own, here) = start(Node::new(1).with_toml(&toml));
