@@ -13,13 +13,14 @@
 mod api;
 mod error;
 mod formats;
+mod guid;
 mod records;
 mod state;
 mod subject;
 #[cfg(test)]
 mod tests;
 
-pub use api::{BODY_BYTES_MAX, Decision, LEVELS, Request, Right};
+pub use api::{BODY_BYTES_MAX, Decision, ID_DISTANCE_MIN, LEVELS, Request, Right};
 pub use error::Error;
 pub use records::Record;
 pub use state::{Counts, InvalidRecord, State};

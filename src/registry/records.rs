@@ -3,10 +3,8 @@
 //! Invariant: a key has its fields in Confluent's order, because compaction compares bytes.
 
 use crate::subject::Subject;
-use md5::{Digest, Md5};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use uuid::Uuid;
 
 /// A key, and a value unless it is a tombstone.
 pub type Record = (String, Option<String>);
@@ -109,15 +107,6 @@ pub(crate) fn context_record(context: &str) -> Record {
 impl Content {
     pub(crate) fn format(&self) -> &str {
         self.schema_type.as_deref().unwrap_or("AVRO")
-    }
-
-    pub(crate) fn guid(&self) -> Uuid {
-        let mut hash = Md5::new_with_prefix(&self.schema);
-        for Reference { name, subject, version } in &self.references {
-            hash.update([name.as_bytes(), subject.as_bytes(), &version.to_be_bytes()].concat());
-        }
-        self.metadata.iter().chain(&self.rule_set).for_each(|fields| hash.update(json!(fields).to_string()));
-        Uuid::from_bytes(hash.finalize().into())
     }
 
     /// A value among the `properties` of its metadata.

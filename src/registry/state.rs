@@ -137,12 +137,12 @@ impl State {
         }
         let mut value = SchemaValue { version: place.1, ..serde_json::from_value(value.into())? };
         value.content.drop_defaults();
-        let stored_guid = value.unknown.get("guid").and_then(|guid| guid.as_str()?.parse().ok());
-        let guid = stored_guid.unwrap_or_else(|| value.content.guid());
         self.remove(&place);
         self.by_id.entry(value.id).or_default().insert(place.clone());
-        self.by_guid.entry(guid).or_default().insert(place.clone());
-        let version = Version { subject: place.0.clone(), value, guid, forms: OnceLock::new() };
+        for guid in value.guids() {
+            self.by_guid.entry(guid).or_default().insert(place.clone());
+        }
+        let version = Version { subject: place.0.clone(), guid: value.guid(), value, forms: OnceLock::new() };
         self.versions.insert(place, Arc::new(version));
         Ok(())
     }
@@ -150,7 +150,9 @@ impl State {
     fn remove(&mut self, place: &Place) {
         let Some(old) = self.versions.remove(place) else { return };
         self.by_id.entry(old.value.id).or_default().remove(place);
-        self.by_guid.entry(old.guid).or_default().remove(place);
+        for guid in old.value.guids() {
+            self.by_guid.entry(guid).or_default().remove(place);
+        }
     }
 
     /// In the order of subjects and numbers, with the soft-deleted ones.

@@ -64,7 +64,7 @@ fn test(registry: &Registry, files: &Files<'_>, versions: &Versions<'_>) -> Resu
 
 fn test_in_copy(registry: &Registry, files: &Files<'_>) -> Result<Value, Error> {
     let scratch = Registry::built_in(Scratch::default());
-    copy::run(registry, &scratch, Some(files.subjects()))?;
+    copy::copy_subjects(registry, &scratch, files.subjects())?;
     match files.register_imports(&scratch) {
         Err(Error::Refused(INCOMPATIBLE, cause)) => Ok(json!({"is_compatible": false, "messages": [cause]})),
         versions => test(&scratch, files, &versions?),

@@ -1,18 +1,19 @@
 //! Reads the subjects of any registry with Confluent's API. It sends only GET.
 
+use super::gaps::Gaps;
+use super::lists::{SubjectList, version_numbers};
 use crate::tools::schema::{Error, Registry, context_of, path_segment};
 use klamm_registry::RESERVED_SUBJECT;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Confluent's server lists a limited number of subjects at once.
-const PAGES_MAX: usize = 1000;
 
 /// A subject with its context, and the number of a version.
 pub(super) type Place = (String, i64);
 
 pub(super) struct Version {
     pub(super) id: i64,
+    /// Not every registry has GUIDs.
+    pub(super) guid: Option<String>,
     /// The fields that describe its schema.
     pub(super) content: Map<String, Value>,
     /// Softly.
@@ -31,32 +32,26 @@ impl Version {
     }
 }
 
-/// All versions of these subjects, or of all, and of those that they refer to.
-pub(super) fn versions(registry: &Registry, subjects: Option<Vec<String>>) -> Result<BTreeMap<Place, Version>, Error> {
-    let mut pending = subjects.map_or_else(|| list_subjects(registry), Ok)?;
+/// All versions of these subjects, or of all, and of those that they refer to. Adds a gap for each that may be missing.
+pub(super) fn versions(
+    registry: &Registry,
+    subjects: Option<Vec<String>>,
+    gaps: &mut Gaps,
+) -> Result<BTreeMap<Place, Version>, Error> {
+    let list = if subjects.is_some() { SubjectList::default() } else { SubjectList::read(registry)? };
+    let mut pending = subjects.unwrap_or_else(|| list.names.iter().cloned().collect());
     let (mut seen, mut all) = (BTreeSet::new(), BTreeMap::new());
     while let Some(subject) = pending.pop() {
         // Another registry lists it once it has read the topic of Klamm.
         if subject[context_of(&subject).len()..] == *RESERVED_SUBJECT || !seen.insert(subject.clone()) {
             continue;
         }
-        let path = format!("/subjects/{}/versions", path_segment(&subject));
-        let numbers = |query: &str| {
-            let listed = found(registry.call("GET", &format!("{path}{query}"), ""))?.unwrap_or_default();
-            Ok::<_, Error>(BTreeSet::from_iter(listed.as_array().into_iter().flatten().filter_map(Value::as_i64)))
-        };
-        // In this order, a version that is registered meanwhile does not count as deleted.
-        let (stored, live) = (numbers("?deleted=true")?, numbers("")?);
-        for number in stored {
-            let response = registry.call("GET", &format!("{path}/{number}?deleted=true"), "")?;
-            let id = response["id"]
-                .as_i64()
-                .ok_or_else(|| Error::NotFound(format!("id for version {number} of {subject}")))?;
-            let version = Version { id, content: content(&response), is_deleted: !live.contains(&number) };
+        for (number, version) in read_subject(registry, &subject, gaps)? {
             pending.extend(version.references(&subject).into_iter().map(|(subject, _)| subject));
             all.insert((subject.clone(), number), version);
         }
     }
+    gaps.0.extend(list.doubt(registry, &all.values().map(|version| version.id).collect()));
     Ok(all)
 }
 
@@ -85,19 +80,25 @@ pub(super) fn during(step: &str) -> impl Fn(Error) -> Error {
     }
 }
 
-fn list_subjects(registry: &Registry) -> Result<Vec<String>, Error> {
-    let mut all = BTreeSet::new();
-    for _ in 0..PAGES_MAX {
-        let count = all.len();
-        let page = registry.call("GET", &format!("/subjects?deleted=true&offset={count}"), "")?;
-        let page = page.as_array().ok_or_else(|| Error::NotFound("list of subjects: check its URL".into()))?;
-        all.extend(page.iter().filter_map(Value::as_str).map(str::to_owned));
-        // Some registries ignore the offset.
-        if all.len() == count {
-            return Ok(all.into_iter().collect());
-        }
+fn read_subject(registry: &Registry, subject: &str, gaps: &mut Gaps) -> Result<Vec<(i64, Version)>, Error> {
+    // In this order, a version that is registered meanwhile does not count as deleted.
+    let numbers = version_numbers(registry, subject, "?deleted=true")
+        .and_then(|stored| Ok((stored, version_numbers(registry, subject, "")?)));
+    let numbers = gaps.tolerate(&[registry], &format!("could not list the versions of {subject}"), numbers)?;
+    let (stored, live) = numbers.unwrap_or_default();
+    let read = |number: i64| {
+        let path = format!("/subjects/{}/versions/{number}?deleted=true", path_segment(subject));
+        let response = registry.call("GET", &path, "")?;
+        let id = response["id"].as_i64().ok_or_else(|| Error::NotFound("id for it".into()))?;
+        let guid = response["guid"].as_str().map(str::to_owned);
+        Ok::<_, Error>(Version { id, guid, content: content(&response), is_deleted: !live.contains(&number) })
+    };
+    let mut versions = Vec::new();
+    for number in stored {
+        let failure = format!("could not read version {number} of {subject}");
+        versions.extend(gaps.tolerate(&[registry], &failure, read(number))?.map(|version| (number, version)));
     }
-    Err(Error::NotFound("end of its list of subjects".into()))
+    Ok(versions)
 }
 
 /// Without the fields that say what their absence would.

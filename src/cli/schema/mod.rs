@@ -4,6 +4,8 @@ mod check;
 mod contents;
 mod copy;
 mod file;
+mod gaps;
+mod lists;
 mod tunnel;
 
 pub(crate) use tunnel::built_in_registry;
@@ -117,7 +119,7 @@ pub(super) fn run(Arguments { call, registry }: &Arguments) -> ExitCode {
             Command::Level { subject, level } => set_level(&own()?, subject, level.as_deref(), call.output)?,
             Command::Copy { source, target } => {
                 let (source, target) = (open_named(source)?, target.as_deref().map_or_else(own, open_named)?);
-                call.output.print(&copy::run(&source, &target, None)?)?;
+                return copy::run(&source.patient(), &target.patient(), call.output);
             }
             Command::Delete { subject, version, permanent, confirmation } => {
                 let registry = own()?;

@@ -6,9 +6,9 @@
 //!
 //! The facts about ids are soft-deleted versions of a reserved subject, so that each other registry continues above them too.
 
-use super::Call;
+use super::{Call, Decision, Right};
 use crate::Error;
-use crate::records::{Content, Key, Record, SchemaValue};
+use crate::records::{Content, Key, Record, SchemaValue, context_record};
 use crate::state::SKIP_VERSION;
 use crate::subject::Subject;
 use md5::{Digest, Md5};
@@ -16,6 +16,8 @@ use serde_json::json;
 
 /// More ids than a registry gives out between two skips.
 pub(super) const SKIP_MIN: i32 = 1_000_000;
+/// Two registries whose next ids are this far apart never give out the same one.
+pub const ID_DISTANCE_MIN: i32 = SKIP_MIN / 2;
 /// The length of a skip varies by this much, because one backup can be restored twice.
 const SKIP_SPREAD: u32 = 4_000_000;
 
@@ -39,6 +41,28 @@ impl Call<'_> {
         let left = SKIP_MIN.min((i32::MAX - imported) / 2);
         (self.state.highest_id(&subject.context) - imported < left / 2)
             .then(|| reserve(subject, 1, imported + left, &[]))
+    }
+
+    /// Moves the next ids of a context away from the highest id of another registry, which gives out the ids after it.
+    pub(super) fn skip_ids_after(&self, id: &str) -> Result<Decision, Error> {
+        self.authorize(Right::Alter, &Subject::default())?;
+        let id: i32 = id.parse().ok().filter(|id| *id > 0).ok_or_else(|| Error::NoId(id.into()))?;
+        let scope = Subject::parse(self.parameters("subject").next().unwrap_or_default(), self.context).whole_context();
+        scope.check()?;
+        // If a registry that is far below skipped too, two that copy from each other would use up their ids.
+        let is_far_below = id - self.state.highest_id(&scope.context) >= ID_DISTANCE_MIN;
+        let mut decision = Decision::from(json!({}));
+        if let Some(skip) = self.leave_ids_after(&scope, id).filter(|_| !is_far_below) {
+            self.writable_mode(&scope)?;
+            decision.records.extend(self.new_context(&scope).into_iter().chain([skip]));
+        }
+        Ok(decision)
+    }
+
+    /// The record that must precede the first id in the context of a subject.
+    pub(super) fn new_context(&self, subject: &Subject) -> Option<Record> {
+        let is_new = !subject.context.is_empty() && self.state.highest_id(&subject.context) == 0;
+        is_new.then(|| context_record(&subject.context))
     }
 
     /// After compaction, any registry would give the highest id out again. So a soft-deleted schema takes the next one.

@@ -8,6 +8,7 @@ mod resolve;
 mod rights;
 mod settings;
 
+pub use ids::ID_DISTANCE_MIN;
 pub use settings::LEVELS;
 
 use crate::Error;
@@ -133,6 +134,7 @@ impl<'a> Call<'a> {
             ("GET", ["schemas", "ids", id, "schema"]) => return self.only_text(self.with_id(id)?[0]),
             ("GET", ["schemas", "ids", id, "subjects"]) => self.subject_names(self.with_id(id)?),
             ("GET", ["schemas", "ids", id, "versions"]) => self.places(self.with_id(id)?),
+            ("POST", ["schemas", "ids", id, "skip"]) => return self.skip_ids_after(id),
             ("GET", ["schemas", "guids", guid]) => self.describe_schema(self.with_guid(guid)?)?,
             ("GET", ["subjects"]) => self.subject_names(self.with_prefix()),
             ("GET", ["subjects", name, "metadata"]) => self.describe(self.with_metadata(&readable(name)?)?)?,

@@ -6,7 +6,7 @@ use super::read::to_json;
 use super::{Call, Decision, Right};
 use crate::Error;
 use crate::formats::{Budget, Defaults, Form, Mismatch, Parsed, Rules};
-use crate::records::{Content, Key, SchemaValue, Setting, context_record};
+use crate::records::{Content, Key, SchemaValue, Setting};
 use crate::state::Version;
 use crate::subject::Subject;
 use serde::Deserialize;
@@ -89,9 +89,11 @@ impl<'a> Call<'a> {
             last.checked_add(1).ok_or_else(|| Error::NotPermitted("The subject has used its last version".into()));
         let version = candidate.version.map_or(next.clone(), Ok)?;
         let mut left_to_source = None;
+        let mut source_guid = None;
         let (id, content) = if self.writable_mode(subject)? == "IMPORT" {
             let (id, content) = self.import(&candidate, version)?;
             left_to_source = self.leave_ids_after(subject, id).filter(|_| self.flag("skipIds"));
+            source_guid = self.parameters("guid").find_map(|guid| guid.parse().ok());
             (Some(id), content)
         } else if candidate.id.is_some() || Ok(version) != next {
             return Err(Error::NotPermitted(format!(
@@ -101,12 +103,14 @@ impl<'a> Call<'a> {
             self.admit(candidate, equal.first().copied())?
         };
         let (id, skip) = id.map_or_else(|| self.next_id(subject), |id| Ok((id, None)))?;
-        let value = SchemaValue { subject: subject.to_string(), version, id, content, ..SchemaValue::default() };
-        let is_new_context = !subject.context.is_empty() && self.state.highest_id(&subject.context) == 0;
-        let mut records = Vec::from_iter(is_new_context.then(|| context_record(&subject.context)));
+        let mut value = SchemaValue { subject: subject.to_string(), version, id, content, ..SchemaValue::default() };
+        if let Some(guid) = source_guid {
+            value.keep_guid(guid);
+        }
+        let mut records = Vec::from_iter(self.new_context(subject));
         records.extend(skip.or(left_to_source));
         records.push(Key::Schema(subject.clone(), version).with(&value));
-        Ok(Decision { records, ..to_json(&value, value.content.guid()).into() })
+        Ok(Decision { records, ..to_json(&value, value.guid()).into() })
     }
 
     fn candidate<'s>(&self, subject: &'s Subject) -> Result<Candidate<'s>, Error> {

@@ -20,6 +20,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The pauses after which a request to a busy registry is repeated, unless it asks for others.
 const RETRY_PAUSES: [Duration; 3] = [Duration::from_millis(100), Duration::from_millis(400), Duration::from_secs(1)];
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3);
+/// How long a patient client waits for one request that is over the registry's rate limit.
+const PATIENCE: Duration = Duration::from_secs(120);
 const RESPONSE_BYTES_MAX: u64 = 4 << 20;
 /// For one schema, directly and indirectly.
 const REFERENCES_MAX: usize = 100;
@@ -71,10 +73,22 @@ enum Failure {
     Other(String),
 }
 
+/// Whether a failed [call](Api::call) can succeed later.
+#[derive(Clone, Copy)]
+enum Retry {
+    Useless,
+    /// The registry has not executed the request. With the pause that it asks for.
+    Throttled(Duration),
+    /// The registry or the connection has failed, perhaps after the request was executed.
+    Interrupted,
+}
+
 /// The client of one registry.
 #[derive(Debug)]
 pub(super) struct Api {
     servers: Vec<Server>,
+    /// Whether [`Api::call`] repeats requests.
+    pub(super) is_patient: bool,
 }
 
 /// Carries requests to the registry in a broker, without HTTP.
@@ -110,36 +124,66 @@ impl Api {
         let agent = http_client(config.trusted.as_ref(), config.timeout.unwrap_or(TIMEOUT));
         let agent = agent.map_err(|error| Error::Config(error.to_string()))?;
         let servers = config.url.split(',').map(|url| Server::parse(url.trim(), config, &agent));
-        Ok(Api { servers: servers.collect::<Result<_, _>>()? })
+        Ok(Api { servers: servers.collect::<Result<_, _>>()?, is_patient: false })
     }
 
     pub(super) fn built_in(transport: Box<dyn Transport>) -> Api {
-        Api { servers: vec![Server { url: "the broker".into(), route: Route::BuiltIn(transport) }] }
+        Api { servers: vec![Server { url: "the broker".into(), route: Route::BuiltIn(transport) }], is_patient: false }
     }
 
     /// Sends any request to the first server that responds.
     pub(super) fn call(&self, method: &str, path: &str, body: &str) -> Result<Value, Error> {
+        let mut pauses = RETRY_PAUSES.into_iter();
+        let mut waited = Duration::ZERO;
+        loop {
+            let (error, retry) = match self.call_once(method, path, body) {
+                Ok(json) => return Ok(json),
+                Err(failure) => failure,
+            };
+            let pause = match retry {
+                // Without Retry-After, each pause doubles the wait so far.
+                Retry::Throttled(asked) => Some(asked.max(waited.clamp(RETRY_PAUSES[0], RETRY_PAUSE_MAX))),
+                Retry::Interrupted if method == "GET" => pauses.next(),
+                Retry::Interrupted | Retry::Useless => None,
+            };
+            let Some(pause) = pause.filter(|pause| self.is_patient && *pause <= PATIENCE - waited) else {
+                return Err(error);
+            };
+            std::thread::sleep(pause);
+            waited += pause;
+        }
+    }
+
+    fn call_once(&self, method: &str, path: &str, body: &str) -> Result<Value, (Error, Retry)> {
         let mut failure = None;
         for server in &self.servers {
-            let reason = match server.send(method, path, body) {
-                Ok(RawResponse { status, body, .. }) => match serde_json::from_slice::<Value>(&body) {
-                    Ok(json) if status.is_success() => return Ok(json),
-                    Ok(json) if status.is_client_error() && json["message"].is_string() => {
-                        let message = json["message"].as_str().unwrap_or_default().to_owned();
-                        return Err(Error::Refused(
-                            // Apicurio sends 0 for a route that it lacks.
-                            json["error_code"].as_u64().filter(|code| *code != 0).unwrap_or(status.as_u16().into()),
-                            message,
-                        ));
-                    }
-                    other => format!(
-                        "{status}: {}",
-                        other.unwrap_or_default()["message"].as_str().unwrap_or("check the URL")
-                    ),
-                },
-                Err(reason) => reason,
+            let unavailable = |reason| Error::Unavailable { url: server.url.clone(), reason };
+            let RawResponse { status, retry_after, body } = match server.send(method, path, body) {
+                Ok(response) => response,
+                Err(reason) => {
+                    failure = Some((unavailable(reason), Retry::Interrupted));
+                    continue;
+                }
             };
-            failure = Some(Error::Unavailable { url: server.url.clone(), reason });
+            let json = match serde_json::from_slice::<Value>(&body) {
+                Ok(json) if status.is_success() => return Ok(json),
+                other => other.unwrap_or_default(),
+            };
+            match json["message"].as_str() {
+                _ if status == StatusCode::TOO_MANY_REQUESTS => {
+                    let retry = Retry::Throttled(retry_after.unwrap_or_default());
+                    return Err((unavailable(format!("{status}: try again later")), retry));
+                }
+                Some(message) if status.is_client_error() => {
+                    // Apicurio sends 0 for a route that it lacks.
+                    let code = json["error_code"].as_u64().filter(|code| *code != 0).unwrap_or(status.as_u16().into());
+                    return Err((Error::Refused(code, message.to_owned()), Retry::Useless));
+                }
+                message => {
+                    let retry = if status.is_server_error() { Retry::Interrupted } else { Retry::Useless };
+                    failure = Some((unavailable(format!("{status}: {}", message.unwrap_or("check the URL"))), retry));
+                }
+            }
         }
         Err(failure.expect("a registry has a server"))
     }

@@ -53,6 +53,13 @@ impl Registry {
         Registry { api: Api::built_in(Box::new(transport)), cache: Mutex::default() }
     }
 
+    /// Lets each [call](Registry::call) wait up to two minutes at a rate limit, and repeat a failed GET three times.
+    #[must_use]
+    pub fn patient(mut self) -> Registry {
+        self.api.is_patient = true;
+        self
+    }
+
     /// Keeps fewer compiled schemas, if the memory limit demands it.
     #[must_use]
     pub fn within(mut self, memory: MaxMemory) -> Registry {

@@ -95,6 +95,7 @@ pub const REGISTRY: &[Route] = &[
     ("schemas/ids/id/schema", "GET /schemas/ids/1/schema", Guarded),
     ("schemas/ids/id/subjects", "GET /schemas/ids/1/subjects", Guarded),
     ("schemas/ids/id/versions", "GET /schemas/ids/1/versions", Guarded),
+    ("schemas/ids/id/skip", "POST /schemas/ids/2000000000/skip", Change),
     ("schemas/guids/guid", "GET /schemas/guids/00000000-0000-0000-0000-000000000000", Filtered),
     ("subjects", "GET /subjects", Filtered),
     ("subjects/name/metadata", "GET /subjects/salaries-value/metadata", Guarded),

@@ -3,6 +3,8 @@
 mod cluster;
 mod commands;
 mod copy;
+mod copy_gaps;
+mod guids;
 mod logins;
 mod operating;
 
