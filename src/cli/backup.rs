@@ -1,13 +1,17 @@
 //! `klamm backup`: copies a data directory, even while a broker is using it.
 //!
 //! Invariants:
-//! * the exit code is 0 only if the copy is complete and was synced to disk; otherwise it is 1;
+//! * the exit code is 0 only if the copy is complete, was synced to disk, and passes the checks of `klamm log verify`; otherwise it is 1;
+//! * damage does not stop the copy, whose other records may be the only ones left;
 //! * the command does not change the source, and sends no request. It may check whether other brokers accept connections.
 
 use super::{FAILED, fail};
 use crate::client::address;
 use crate::kraft::rebuild::read_copy;
-use crate::storage::{self, Backup, BackupTransactions, ClusterAccess, NodeMetadata};
+use crate::storage::{
+    self, Backup, BackupTransactions, ClusterAccess, NodeMetadata, Verifier, VerifierEvent, VerifierSummary,
+};
+use crate::types::text::counted;
 use crate::types::{BrokerId, ClusterId, OFFSETS_TOPIC, PartitionIndex, TRANSACTIONS_TOPIC, TopicId, TopicPartition};
 use clap::Args;
 use std::collections::BTreeSet;
@@ -20,6 +24,10 @@ use std::time::{Duration, SystemTime};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Args, Clone, Debug, PartialEq, Eq)]
+#[command(
+    after_help = "The command checks the copy as `klamm log verify` does. If it finds damage, the copy stays, and the exit
+code is 1."
+)]
 pub(super) struct Arguments {
     /// Data directory of a Klamm broker, which may be running.
     directory: PathBuf,
@@ -31,7 +39,7 @@ pub(super) struct Arguments {
     force: bool,
 }
 
-/// Copies the directory and prints a summary.
+/// Copies the directory, checks the copy, and prints a summary.
 pub(super) fn run(Arguments { directory, target, force }: &Arguments) -> ExitCode {
     let guarantee = if *force {
         BackupTransactions::MayBeSplit
@@ -44,6 +52,13 @@ pub(super) fn run(Arguments { directory, target, force }: &Arguments) -> ExitCod
             if let Some(warning) = warning {
                 eprintln!("klamm: warning: {warning}");
             }
+            match verify(target) {
+                Ok(0) => {}
+                Ok(problems) => return fail(FAILED, explain_damage(target, problems)),
+                Err(error) => {
+                    return fail(FAILED, format!("could not check the copy: {error}. Keep your earlier backups"));
+                }
+            }
             println!(
                 "{} is a backup of {}: node {node_id} of cluster {cluster_id}, {partitions} partitions, {bytes} bytes",
                 target.display(),
@@ -52,6 +67,41 @@ pub(super) fn run(Arguments { directory, target, force }: &Arguments) -> ExitCod
             ExitCode::SUCCESS
         }
     }
+}
+
+/// Prints the problems of the finished copy, and returns their number.
+///
+/// The kernel has copied the batches, so this process has not seen them yet. Checking them afterwards also keeps the pause of the
+/// broker's transactions short, and needs no exceptions for files that change meanwhile.
+fn verify(copy: &Path) -> Result<u64, storage::Error> {
+    let verifier = Verifier::open(copy)?;
+    let of_directory = print_problems(|on_event| verifier.verify_directory(on_event));
+    let of_partitions =
+        verifier.partitions().map(|partition| print_problems(|on_event| verifier.verify(partition, on_event)));
+    Ok(of_directory + of_partitions.sum::<u64>())
+}
+
+/// Runs one check, and prints its findings if one is a problem. Notes alone are normal in the copy of a running broker.
+fn print_problems(check: impl FnOnce(&mut dyn FnMut(VerifierEvent<'_>)) -> VerifierSummary) -> u64 {
+    let mut findings = Vec::new();
+    let summary = check(&mut |event| {
+        if let VerifierEvent::Found(finding) = event {
+            findings.push(finding.to_string());
+        }
+    });
+    if summary.problems > 0 {
+        findings.iter().for_each(|finding| eprintln!("klamm: {finding}"));
+    }
+    summary.problems
+}
+
+fn explain_damage(copy: &Path, problems: u64) -> String {
+    format!(
+        "{} has all files, but is damaged: its check found {}. Keep your earlier backups. The original is probably damaged too: \
+         see \"Damage\" in docs/operations/backup.md",
+        copy.display(),
+        counted(problems, "problem")
+    )
 }
 
 fn read_metadata(log: &Path, cluster_id: ClusterId, node: BrokerId) -> Result<NodeMetadata, storage::Error> {

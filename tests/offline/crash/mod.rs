@@ -7,6 +7,7 @@
 mod advice;
 mod anomalies;
 mod backup;
+mod backup_damage;
 mod backup_transactions;
 mod bank;
 mod consumers;
