@@ -2,11 +2,9 @@
 //!
 //! Invariant: all conditions on a record share one parsed value, and all terms of a condition share one limit of work.
 
+use super::ParsedValue;
 use crate::record::RecordView;
-use crate::types::json_path::{
-    Budget, Constant, Document, JsonPath, JsonValue, Node, Number, Operator, Pattern, TooExpensive,
-};
-use std::cell::OnceCell;
+use crate::types::json_path::{Budget, Constant, JsonPath, JsonValue, Node, Number, Operator, Pattern, TooExpensive};
 
 #[derive(Clone, Debug)]
 pub(super) enum Condition {
@@ -110,15 +108,15 @@ impl Test {
 }
 
 /// Applies conditions to one record.
-pub(super) struct Evaluation<'a> {
+pub(super) struct Evaluation<'a, 'v> {
     record: RecordView<'a>,
-    document: OnceCell<Result<Option<Document<'a>>, TooExpensive>>,
+    value: &'a ParsedValue<'v>,
     budget: Budget,
 }
 
-impl<'a> Evaluation<'a> {
-    pub(super) fn new(record: &RecordView<'a>) -> Evaluation<'a> {
-        Evaluation { record: *record, document: OnceCell::new(), budget: Budget::default() }
+impl<'a, 'v> Evaluation<'a, 'v> {
+    pub(super) fn new(record: &RecordView<'a>, value: &'a ParsedValue<'v>) -> Evaluation<'a, 'v> {
+        Evaluation { record: *record, value, budget: Budget::default() }
     }
 
     pub(super) fn holds(&mut self, condition: &Condition) -> Result<bool, TooExpensive> {
@@ -135,7 +133,7 @@ impl<'a> Evaluation<'a> {
     }
 
     pub(super) fn term_holds(&mut self, Term { subject, test, is_negated }: &Term) -> Result<bool, TooExpensive> {
-        let Evaluation { record, document, budget } = self;
+        let Evaluation { record, value, budget } = self;
         let found = match subject {
             Subject::Key => any(record.key, |key| test.holds_for_text(key, budget))?,
             Subject::Value => any(record.value, |value| test.holds_for_text(value, budget))?,
@@ -144,8 +142,7 @@ impl<'a> Evaluation<'a> {
                 any(named.filter_map(|(_, value)| value), |value| test.holds_for_text(value, budget))?
             }
             Subject::Path { path, .. } => {
-                let parsed = document.get_or_init(|| Document::parse(record.value.unwrap_or_default()));
-                let Some(document) = parsed.as_ref().map_err(|error| *error)? else { return Ok(false) };
+                let Some(document) = value.get()? else { return Ok(false) };
                 let nodes = path.select_within(document, budget)?;
                 return any(nodes, |node| Ok(test.holds_for_node(node, budget)? != *is_negated));
             }
@@ -157,12 +154,12 @@ impl<'a> Evaluation<'a> {
     pub(super) fn has_invalid_json(&self) -> bool {
         let value = self.record.value.unwrap_or_default();
         let text = value.strip_prefix("\u{feff}".as_bytes()).unwrap_or(value);
-        matches!(self.document.get(), Some(Ok(None))) && text.trim_ascii_start().starts_with(b"{")
+        matches!(self.value.known(), Some(Ok(None))) && text.trim_ascii_start().starts_with(b"{")
     }
 
     /// The value, if a term has needed it and it is JSON.
     pub(super) fn json(&self) -> Option<Node<'_>> {
-        Some(self.document.get()?.as_ref().ok()?.as_ref()?.root())
+        Some(self.value.known()?.as_ref().ok()?.as_ref()?.root())
     }
 }
 

@@ -3,7 +3,7 @@
 //! Invariant: once each of them has appeared, records after the first few cost nothing.
 
 use super::condition::{Evaluation, Subject, Term, Test};
-use super::{Document, Filter, Node};
+use super::{Filter, Node, ParsedValue};
 use crate::record::RecordView;
 use crate::types::most_similar;
 use std::collections::BTreeSet;
@@ -51,11 +51,16 @@ impl MissingFields {
 
     /// Removes the fields that this record has.
     pub fn add_record(&mut self, record: &RecordView<'_>) {
+        self.add_parsed(record, &ParsedValue::new(record.value.unwrap_or_default()));
+    }
+
+    /// The same for a record whose value others parse too.
+    pub fn add_parsed(&mut self, record: &RecordView<'_>, value: &ParsedValue<'_>) {
         self.records += 1;
         if self.compares_value
             && self.hidden_field.is_none()
             && self.records <= SAMPLES_MAX
-            && let Ok(Some(document)) = Document::parse(record.value.unwrap_or_default())
+            && let Ok(Some(document)) = value.get()
         {
             self.hidden_field =
                 ["value", "payload"].into_iter().find(|name| document.root().fields_named(name).next().is_some());
@@ -63,7 +68,7 @@ impl MissingFields {
         if self.missing.is_empty() {
             return;
         }
-        let mut evaluation = Evaluation::new(record);
+        let mut evaluation = Evaluation::new(record, value);
         self.missing.retain(|(_, term)| evaluation.term_holds(term) == Ok(false));
         self.has_json |= evaluation.json().is_some();
         if self.records <= SAMPLES_MAX {

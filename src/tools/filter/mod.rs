@@ -19,11 +19,13 @@
 mod condition;
 mod expression;
 mod missing;
+mod parsed;
 #[cfg(test)]
 mod tests;
 
 pub use crate::types::json_path::{Document, JsonPath, JsonValue, Node, NodeSet, SyntaxError, TooExpensive, unescape};
 pub use missing::MissingFields;
+pub use parsed::ParsedValue;
 
 use crate::record::RecordView;
 use crate::types::json_path::{Constant, Operator, Pattern, TEXT_BYTES_MAX, WEIGHT_MAX};
@@ -121,7 +123,25 @@ impl Filter {
     /// # Errors
     /// A condition takes too much work on this record.
     pub fn all_match(filters: &[Filter], record: &RecordView<'_>) -> Result<bool, TooExpensive> {
-        Ok(Filter::first_mismatch(filters, record)?.is_none())
+        Filter::all_match_parsed(filters, record, &ParsedValue::new(record.value.unwrap_or_default()))
+    }
+
+    /// Like [`all_match`](Filter::all_match), for a record whose value others parse too.
+    ///
+    /// # Errors
+    /// As for [`all_match`](Filter::all_match).
+    pub fn all_match_parsed(
+        filters: &[Filter],
+        record: &RecordView<'_>,
+        value: &ParsedValue<'_>,
+    ) -> Result<bool, TooExpensive> {
+        let mut evaluation = Evaluation::new(record, value);
+        for filter in filters {
+            if !evaluation.holds(&filter.condition)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Why a record does not match all conditions; `None` if it does.
@@ -129,7 +149,8 @@ impl Filter {
     /// # Errors
     /// As for [`all_match`](Filter::all_match).
     pub fn first_mismatch(filters: &[Filter], record: &RecordView<'_>) -> Result<Option<Mismatch>, TooExpensive> {
-        let mut evaluation = Evaluation::new(record);
+        let value = ParsedValue::new(record.value.unwrap_or_default());
+        let mut evaluation = Evaluation::new(record, &value);
         for filter in filters {
             if !evaluation.holds(&filter.condition)? {
                 return Ok(Some(if evaluation.has_invalid_json() { Mismatch::InvalidJson } else { Mismatch::Differs }));
@@ -139,7 +160,7 @@ impl Filter {
     }
 
     fn try_matches(&self, record: &RecordView<'_>) -> Result<bool, TooExpensive> {
-        Evaluation::new(record).holds(&self.condition)
+        Evaluation::new(record, &ParsedValue::new(record.value.unwrap_or_default())).holds(&self.condition)
     }
 }
 
