@@ -22,9 +22,8 @@ pub mod capacity;
 pub mod diagnosis;
 pub mod filter;
 pub mod health;
-pub mod latest;
+mod latest;
 pub mod losses;
-pub mod placement;
 pub mod primitive;
 #[cfg(feature = "schemas")]
 pub mod redrive;

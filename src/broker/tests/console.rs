@@ -195,7 +195,7 @@ async fn a_search_reports_a_partition_in_which_it_cannot_look_up_the_time() {
     let file = std::fs::File::options().write(true).open(log_file(&data, "t")).unwrap();
     std::os::unix::fs::FileExt::write_all_at(&file, &[0xff; 8], crate::record::HEADER_BYTES as u64).unwrap();
     let (_, _, shown) = page(&broker, search, "").await;
-    assert!(shown.contains("Partition 0 could not be read at offset 0: "), "{shown}");
+    assert!(shown.contains("Partition 0 is damaged: "), "{shown}");
     broker.shutdown().await.unwrap();
 }
 

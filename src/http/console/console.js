@@ -293,6 +293,67 @@ function restoreDrafts() {
   }
 }
 
+// Pages of searches and copies, which arrive while they run
+
+/** A running search sends a line of progress every two seconds. Chromium reports no broken connection, so silence is the only sign. */
+const SILENCE_MS = 6000;
+const RESUME_PAUSE_MS = 1000;
+const LIVE_ROWS_MAX = 2000;
+
+const halted = Object.assign(element("p", "halted", ""), { role: "alert" });
+
+/** @param {Element} results @param {string} text */
+function showHalted(results, text) {
+  if (halted.textContent !== text) halted.textContent = text;
+  if (!halted.isConnected) results.append(halted);
+}
+
+/**
+ * Continues a live search with short requests, since only the page itself can arrive in parts. Each line of progress has the
+ * address of the records after it.
+ * @param {Element} results @param {Element} list
+ */
+async function resume(results, list) {
+  const last = [...list.querySelectorAll("[data-next]")].at(-1);
+  if (!last) return;
+  while (last.nextSibling) last.nextSibling.remove();
+  const page = await load(`${last.getAttribute("data-next")}&brief=1`);
+  const fresh = page?.querySelector(".live:has(.end)");
+  if (fresh) {
+    halted.remove();
+    for (const row of list.querySelectorAll(".progress, .passing, .end")) row.remove();
+    list.append(...fresh.children);
+    while (list.childElementCount > LIVE_ROWS_MAX) list.firstElementChild?.remove();
+  } else {
+    list.querySelector(".halted")?.remove();
+    showHalted(results, "This page no longer updates. It tries to resume where it stopped.");
+  }
+  if (!fresh || list.querySelector(".end[data-next]")) setTimeout(resume, RESUME_PAUSE_MS, results, list);
+}
+
+/** @param {Element | null | undefined} seen the last line @param {number} since when it was first seen */
+function watchResults(seen, since) {
+  const [results, list] = [document.querySelector(".results"), document.querySelector(".results .live")];
+  const end = results?.querySelector(".end");
+  const last = [...(results?.querySelectorAll(".progress, .record") ?? [])].at(-1);
+  const isLoading = document.readyState === "loading";
+  const isSilent = !isLoading || (last === seen && performance.now() - since > SILENCE_MS);
+  if (results && !end && isSilent) {
+    showHalted(results, "This page no longer updates, and is incomplete: the broker does not respond. Reload it.");
+  } else if (halted.isConnected) {
+    halted.remove();
+  }
+  if (results && list?.querySelector("[data-next]") && isSilent && (!end || end.hasAttribute("data-next"))) {
+    window.stop();
+    results.querySelector(".stop")?.setAttribute("hidden", "");
+    resume(results, list);
+  } else if (isLoading) {
+    setTimeout(watchResults, RESUME_PAUSE_MS / 4, last, last === seen ? since : performance.now());
+  }
+}
+
+watchResults(null, performance.now());
+
 // Searching and filtering while typing
 
 /** @param {HTMLFormElement} form */

@@ -11,7 +11,7 @@
 //! * A search streams results as it finds them. Each line of progress hides the previous one (`:has()` in the style
 //!   sheet).
 //! * A live page is a search that follows new records for up to 30 minutes. The newest record is on top because the
-//!   style sheet reverses the list (`column-reverse`).
+//!   style sheet reverses the list (`column-reverse`). Only the script notices that its connection has ended.
 //! * Charts are SVG. Line charts use one hour of samples that the broker keeps in memory. The bar chart of a topic's
 //!   records uses the log's time index.
 //! * A rejected form comes back with the error and the entered values, except passwords. An error in one field appears

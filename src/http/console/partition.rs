@@ -1,4 +1,5 @@
-//! A partition as the console reads it: from the replica on this broker if that is in sync, and otherwise from its leader.
+//! The offsets and times of a partition, for lags and charts: from the replica on this broker if that is in sync, and otherwise from its
+//! leader. Records are read by `tools::scan`.
 //!
 //! All functions block the calling thread.
 
@@ -9,11 +10,10 @@ use crate::client::{Isolation, OffsetSpec};
 use crate::error::HttpError;
 use crate::lag;
 use crate::metadata::Topic;
-use crate::partition::{Bound, Partition, Read, ReadError, ReadOutcome, Replica};
+use crate::partition::{Partition, ReadError};
 use crate::record::{BatchInfo, HEADER_BYTES};
-use crate::types::{BrokerId, Offset, PartitionIndex, ProducerId, TimestampMs, TopicPartition};
+use crate::types::{BrokerId, Offset, PartitionIndex, TimestampMs, TopicPartition};
 use axum::http::StatusCode;
-use parking_lot::Mutex;
 use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;
@@ -30,22 +30,8 @@ pub(super) struct AnyPartition {
 
 enum Location {
     Local(Arc<Partition>),
-    /// With the offsets that the leader reported last.
-    Remote(Box<PageRequest>, Mutex<Range<Offset>>),
-}
-
-/// The result of a read.
-#[derive(Default)]
-pub(super) struct Batches {
-    pub(super) bytes: Vec<u8>,
-    /// The producer and first offset of each aborted transaction in them, if the read ended at the last stable offset.
-    pub(super) aborted: Vec<(ProducerId, Offset)>,
-}
-
-/// Why records could not be read.
-pub(super) enum ReadFailure {
-    Damaged(String),
-    Unavailable(String),
+    /// With the offsets that the leader has reported.
+    Remote(Box<PageRequest>, Range<Offset>),
 }
 
 impl AnyPartition {
@@ -55,7 +41,7 @@ impl AnyPartition {
         let elsewhere = found.iter().filter(|(local, _)| local.is_none()).map(|(_, name)| name);
         let offsets = brokers::remote_offsets(request, elsewhere);
         let located = found.into_iter().filter_map(|(local, name)| {
-            let remote = || Some(Location::Remote(Box::new(request.clone()), Mutex::new(offsets.get(&name)?.clone())));
+            let remote = || Some(Location::Remote(Box::new(request.clone()), offsets.get(&name)?.clone()));
             Some(AnyPartition {
                 location: local.map(Location::Local).or_else(remote)?,
                 name,
@@ -97,40 +83,9 @@ impl AnyPartition {
             return self;
         }
         match brokers::remote_offsets(request, [&self.name]).remove(&self.name) {
-            Some(offsets) => {
-                AnyPartition { location: Location::Remote(Box::new(request.clone()), Mutex::new(offsets)), ..self }
-            }
+            Some(offsets) => AnyPartition { location: Location::Remote(Box::new(request.clone()), offsets), ..self },
             None => self,
         }
-    }
-
-    /// The same partitions, each at its leader if that has a higher high watermark than the follower on this broker.
-    ///
-    /// # Errors
-    /// A follower has records above its high watermark, and its leader does not report which of them are committed.
-    pub(super) fn with_current_ends(
-        request: &PageRequest,
-        mut partitions: Vec<AnyPartition>,
-    ) -> Result<Vec<AnyPartition>, HttpError> {
-        let unconfirmed: Vec<_> =
-            partitions.iter_mut().filter(|partition| partition.has_unconfirmed_records()).collect();
-        let mut current = brokers::remote_offsets(request, unconfirmed.iter().map(|partition| &partition.name));
-        for partition in unconfirmed {
-            let offsets = current.remove(&partition.name).ok_or_else(|| unknown_end(&partition.name))?;
-            if offsets.end > partition.offsets().end {
-                partition.location = Location::Remote(Box::new(request.clone()), Mutex::new(offsets));
-            }
-        }
-        Ok(partitions)
-    }
-
-    /// Whether the replica on this broker follows a leader, and has records above its high watermark. An in-sync follower has all committed
-    /// records, so otherwise its high watermark is current.
-    fn has_unconfirmed_records(&self) -> bool {
-        let Location::Local(replica) = &self.location else { return false };
-        let leadership = replica.leadership();
-        let positions = replica.positions();
-        leadership.remote_leader().is_some() && positions.high_watermark.offset < positions.log_end.offset
     }
 
     /// Fails if the replica on this broker may have committed records after [`Self::offsets`].
@@ -145,66 +100,15 @@ impl AnyPartition {
         self.name.partition.0
     }
 
-    /// The offsets that consumers can read. For a partition on another broker, they change only with [`Self::refresh`].
+    /// The offsets that consumers can read. For a partition on another broker, they are those of the lookup.
     pub(super) fn offsets(&self) -> Range<Offset> {
         match &self.location {
             Location::Local(partition) => {
                 let positions = partition.positions();
                 positions.log_start..positions.high_watermark.offset
             }
-            Location::Remote(_, offsets) => offsets.lock().clone(),
+            Location::Remote(_, offsets) => offsets.clone(),
         }
-    }
-
-    /// Asks the leaders for the current offsets of these partitions.
-    pub(super) fn refresh(partitions: &[AnyPartition]) {
-        let remote = partitions.iter().filter_map(|partition| match &partition.location {
-            Location::Local(_) => None,
-            Location::Remote(request, offsets) => Some((request, &partition.name, offsets)),
-        });
-        let Some((request, ..)) = remote.clone().next() else { return };
-        request.failed_brokers.lock().clear();
-        request.admin.clear_unreachable();
-        let mut current = brokers::remote_offsets(request, remote.clone().map(|(_, name, _)| name));
-        for (_, name, offsets) in remote {
-            current.remove(name).into_iter().for_each(|current| *offsets.lock() = current);
-        }
-    }
-
-    /// Reads whole batches from an offset, at least one, without verifying them. Returns no bytes at the end of the partition.
-    pub(super) fn read(&self, from: Offset, bytes_max: usize) -> Result<Vec<u8>, ReadFailure> {
-        self.read_up_to(Bound::HighWatermark, from, bytes_max).map(|batches| batches.bytes)
-    }
-
-    /// Like [`Self::read`], but up to the last stable offset and with the aborted transactions.
-    pub(super) fn read_committed(&self, from: Offset, bytes_max: usize) -> Result<Batches, ReadFailure> {
-        self.read_up_to(Bound::LastStable, from, bytes_max)
-    }
-
-    fn read_up_to(&self, bound: Bound, from: Offset, bytes_max: usize) -> Result<Batches, ReadFailure> {
-        let from = from.max(self.offsets().start);
-        let partition = match &self.location {
-            Location::Local(partition) => partition,
-            Location::Remote(request, _) => {
-                let fetched = fetch(request, &self.name, from, bytes_max, bound);
-                return fetched.map_err(|error| ReadFailure::Unavailable(error.cause()));
-            }
-        };
-        let read = Read { replica: Replica::Any, bound, ..Read::own(from, bytes_max) };
-        let found = match self.with_downloads(partition, || partition.read(&read)) {
-            Ok(ReadOutcome::Records(found)) => found,
-            Err(ReadError::Corrupt(error)) => return Err(ReadFailure::Damaged(error.to_string())),
-            Err(error @ (ReadError::Failed(_) | ReadError::Offline | ReadError::Downloading)) => {
-                return Err(ReadFailure::Unavailable(error.to_string()));
-            }
-            // The records were deleted or the leader changed in the meantime.
-            Ok(ReadOutcome::NotInMemory | ReadOutcome::Diverging(..)) | Err(_) => return Ok(Batches::default()),
-        };
-        let mut bytes = Vec::new();
-        if let Some(slice) = found.slice {
-            slice.read_into(&mut bytes).map_err(|error| ReadFailure::Unavailable(error.to_string()))?;
-        }
-        Ok(Batches { bytes, aborted: found.aborted })
     }
 
     /// Repeats a read while the bucket delivers its records.
@@ -226,7 +130,7 @@ impl AnyPartition {
     pub(super) fn header_at(&self, offset: Offset) -> Option<BatchInfo> {
         match &self.location {
             Location::Local(partition) => lag::header_at(partition, offset),
-            Location::Remote(..) => BatchInfo::parse_header(&self.read(offset, HEADER_BYTES).ok()?).ok(),
+            Location::Remote(request, offsets) => fetch_header(request, &self.name, offset.max(offsets.start)),
         }
     }
 
@@ -275,28 +179,17 @@ pub(super) fn unknown_end(name: &dyn Display) -> HttpError {
     HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
 }
 
-/// Reads from a partition that another broker leads.
-fn fetch(
-    request: &PageRequest,
-    name: &TopicPartition,
-    from: Offset,
-    bytes_max: usize,
-    bound: Bound,
-) -> Result<Batches, HttpError> {
-    let leader = find_leader(request, name)?;
+/// The header of a batch in a partition that another broker leads.
+fn fetch_header(request: &PageRequest, name: &TopicPartition, offset: Offset) -> Option<BatchInfo> {
+    let leader = find_leader(request, name).ok()?;
     let read = BatchRead {
         partition: &partition_key(name),
-        offset: from.0,
-        bytes_max: i32::try_from(bytes_max).unwrap_or(i32::MAX),
-        isolation: if matches!(bound, Bound::LastStable) {
-            Isolation::ReadCommitted
-        } else {
-            Isolation::ReadUncommitted
-        },
+        offset: offset.0,
+        bytes_max: HEADER_BYTES as i32,
+        isolation: Isolation::ReadUncommitted,
     };
-    let found = brokers::ask(request, leader, request.admin.fetch_batches(leader, read))?;
-    let aborted = found.aborted.iter().map(|aborted| (ProducerId(aborted.producer_id.0), Offset(aborted.first_offset)));
-    Ok(Batches { bytes: found.bytes.to_vec(), aborted: aborted.collect() })
+    let found = brokers::ask(request, leader, request.admin.fetch_batches(leader, read)).ok()?;
+    BatchInfo::parse_header(&found.bytes).ok()
 }
 
 fn find_leader(request: &PageRequest, name: &TopicPartition) -> Result<i32, HttpError> {

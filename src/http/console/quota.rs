@@ -10,7 +10,6 @@ use crate::system::thread_time;
 use axum::http::StatusCode;
 use klamm_protocol::quota::{ClientIdentity, QuotaKind};
 use std::time::Duration;
-use tokio_util::sync::CancellationToken;
 
 /// What a viewer may read and write, and the time that their pages may take.
 pub(super) struct Quota(PageRequest);
@@ -33,20 +32,24 @@ impl Quota {
         self.charge(QuotaKind::Fetch, bytes)
     }
 
-    /// Blocks the calling thread until the viewer may write again, or `stop` is cancelled.
-    pub(super) fn wait_to_write(&self, stop: &CancellationToken) {
-        while !stop.is_cancelled()
-            && let Some(pause) = self.charge(QuotaKind::Produce, 0)
-        {
-            self.0.wait(async { stop.run_until_cancelled(tokio::time::sleep(pause)).await });
-        }
+    /// How long the viewer must pause before the next write.
+    pub(super) fn write_pause(&self) -> Option<Duration> {
+        self.charge(QuotaKind::Produce, 0)
     }
 
     /// Charges the processor time of `work`. Also returns how long the viewer must pause afterwards.
     pub(super) fn charge_time<T>(&self, work: impl FnOnce() -> T) -> (T, Option<Duration>) {
-        let Some(identity) = self.identity() else { return (work(), None) };
-        let (since, result) = (thread_time(), work());
-        (result, self.0.services().quotas.record_time(identity, thread_time().saturating_sub(since), self.0.now()))
+        if self.identity().is_none() {
+            return (work(), None);
+        }
+        let since = thread_time();
+        let result = work();
+        (result, self.charge_used_time(thread_time().saturating_sub(since)))
+    }
+
+    /// Returns how long the viewer must pause afterwards.
+    pub(super) fn charge_used_time(&self, time: Duration) -> Option<Duration> {
+        self.0.services().quotas.record_time(self.identity()?, time, self.0.now())
     }
 
     fn charge(&self, kind: QuotaKind, bytes: u64) -> Option<Duration> {

@@ -315,8 +315,25 @@ def a_live_page_shows_what_comes_and_is_stopped() -> None:
         delivered(producer(), topic, [b"live"], timestamp=NOON)
         eventually(lambda: page.texts(".record summary, .record time") == ["live", "2026-01-15 17:30:00.000"])
         page.find(".stop button").click()
-        eventually(lambda: any(text.startswith("Stopped") for text in page.texts(".end")))
+        eventually(lambda: any(text.startswith("Stopped") for text in page.texts(".halted")))
         assert len(page.texts(".record")) == 1
+    finally:
+        page.driver.quit()
+
+
+@case
+def a_live_page_that_is_full_says_so_on_the_screen_and_continues() -> None:
+    topic = topic_with(0)
+    page = Browser("none")
+    try:
+        page.look(400, "light", height=500)
+        page.driver.get(CONSOLE + "/topics/%s/messages?from=now&limit=2" % topic)
+        eventually(lambda: page.texts(".progress"))
+        delivered(producer(), topic, [b"one", b"two", b"three"])
+        eventually(lambda: any("no longer updates" in text for text in page.texts(".halted")))
+        assert page.driver.execute_script("return document.querySelector('.halted').getBoundingClientRect().bottom") <= 500
+        page.find(".halted a").click()
+        eventually(lambda: page.texts(".record summary") == ["three"])
     finally:
         page.driver.quit()
 

@@ -61,7 +61,8 @@ fn only_the_latest_record_of_each_key_is_shown() {
         let page = console.json(&format!("/topics/t/messages?keys=latest&from=oldest&{query}"));
         assert_eq!(each(&page["records"], "offset").to_string().replace(['[', ',', ']'], ""), expected);
     }
-    assert_eq!(each(&console.json("/topics/t/messages?keys=latest&at=0:3")["records"], "offset"), json!([1]));
+    let next = console.json("/topics/t/messages?keys=latest&limit=3")["next"].clone();
+    assert_eq!(each(&console.json(&format!("/{}", next.as_str().unwrap()))["records"], "offset"), json!([1]));
     assert_eq!(console.get("/topics/t/messages?keys=latest&from=now").0, 400);
 }
 

@@ -151,7 +151,7 @@ fn a_copy_runs_once_and_has_a_page_that_can_be_reloaded() {
 
     console.change("/topics", "name=small&settings=max.message.bytes%3D10");
     let page = console.copy("t", "to=small&most=9");
-    assert!(page.contains("0 records copied.") && page.contains("Could not copy partition 0, offset 0"), "{page}");
+    assert!(page.contains("0 records copied.") && page.contains("Could not write to topic small"), "{page}");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::console::{record, start, topic_with};
 use crate::support::batch::Batch;
 use crate::support::broker::{Broker, command};
 use crate::support::cluster::CONTROLLER;
-use crate::support::console::{Console, each, query};
+use crate::support::console::{Console, Form, each, query};
 use crate::support::raw::Client;
 use crate::support::requests::produce;
 use crate::support::transactions::abort_commit_and_begin;
@@ -61,21 +61,36 @@ fn copies_and_downloads_have_only_committed_records_and_lists_mark_the_others() 
     let topic = topic_with(&broker, "t", vec![record("k", "plain", &[])]);
     topic_with(&broker, "copy", Vec::new());
     let mut client = Client::connect(broker.address());
-    abort_commit_and_begin(&mut client, &topic);
+    let producer = abort_commit_and_begin(&mut client, &topic);
     assert_eq!(produce(&mut client, 9, &topic, 0, Batch::of(&["late"]).build()).error_code, 0);
     wait_until("all markers are written", || console.json("/topics/t")["partitions"][0]["end_offset"] == 7);
     let listed = console.json("/topics/t/messages?from=oldest");
     assert_eq!(each(&listed["records"], "transaction"), json!([null, "aborted", "committed", "pending", null]));
     assert_eq!(console.json("/topics/t/0/1")["transaction"], "aborted");
     assert!(console.get("/topics/t/messages").1.contains(">aborted</span>"));
-    console.copy("t", "to=copy&most=100");
-    let copied = console.json("/topics/copy/messages?from=oldest");
-    assert_eq!(each(&copied["records"], "payload"), json!(["plain", "committed"]));
-    assert_eq!(console.get("/topics/t/download?format=jsonl").1.lines().count(), 2);
-
     let (_without_replicas, remote) = start_with_console(cluster.node(2));
     assert_eq!(remote.json("/topics/t/messages?from=oldest")["records"], listed["records"]);
-    assert_eq!(remote.get("/topics/t/download?format=jsonl").1.lines().count(), 2);
+    for console in [&console, &remote] {
+        assert_eq!(console.get("/topics/t/download?format=jsonl&until=5").1.lines().count(), 2);
+    }
+
+    // Both wait for the open transaction at the same time.
+    let (_, progress) = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let (status, refusal) = remote.get("/topics/t/download?format=jsonl");
+            assert!(status == 409 && refusal.contains("is open since offset 5"), "{status} {refusal}");
+        });
+        console.submit(&console.form("/topics/t/messages", "copy"), "to=copy&most=100")
+    });
+    let page = console.get(&progress).1;
+    assert!(page.contains("Incomplete: 2 records copied") && page.contains("is open since offset 5"), "{page}");
+    let copied = || each(&console.json("/topics/copy/messages?from=oldest")["records"], "payload");
+    assert_eq!(copied(), json!(["plain", "committed"]));
+
+    assert_eq!(client.call(&producer.end(true), 3).error_code, 0);
+    let (_, progress) = console.submit(&Form::find(&page, "continue"), "most=100");
+    assert!(console.get(&progress).1.contains(">4 records copied. "));
+    assert_eq!(copied(), json!(["plain", "committed", "open", "late"]));
 }
 
 #[test]

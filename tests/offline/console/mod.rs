@@ -12,6 +12,7 @@ mod other_brokers;
 pub mod permissions;
 mod queries;
 mod queues;
+mod reading;
 mod records;
 mod secured_cluster;
 mod speed;

@@ -257,9 +257,11 @@ fn a_page_names_the_broker_whose_data_it_lacks() {
     assert!(groups["errors"][0].as_str().unwrap().starts_with("Could not reach broker 1 at "), "{groups}");
     crate::console::json::assert_documented(&[groups]);
     assert!(console.get("/groups").1.contains("This page may be incomplete."));
-    assert_eq!(console.json("/topics/t/messages")["errors"], json!(["Only 0 of 1 partitions are available."]));
+    let found = console.json("/topics/t/messages");
+    let unreadable = found["unreadable"][0].as_str().unwrap();
+    assert!(found["is_complete"] == false && unreadable.starts_with("Partition 0 could not be read"), "{found}");
     let failing = ["/topics/t/download?format=csv", "/topics/t/0/0", "/group?id=idle"];
-    assert_eq!(failing.map(|path| console.get(path).0), [503, 502, 502]);
+    assert_eq!(failing.map(|path| console.get(path).0), [503, 503, 502]);
 }
 
 #[test]

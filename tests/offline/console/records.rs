@@ -172,7 +172,8 @@ fn no_page_search_or_download_reveals_a_masked_field() {
         "0/2",
         "0/3",
         "download?format=jsonl",
-        "download?format=csv&columns=card",
+        "download?format=csv&columns=card&until=3",
+        "download?format=csv",
     ] {
         let (status, page) = console.get(&format!("/topics/t/{path}"));
         // Times and tokens may contain the digits, too.
@@ -330,7 +331,7 @@ fn mistyped_names_get_hints_that_reveal_nothing_masked() {
     let (broker, console) = start("mask = \"$.card\"");
     topic_with(&broker, "orders", vec![record("k", r#"{"status": "paid", "card": {"secret": 1}}"#, &[])]);
     let page = |condition| console.get(&format!("/topics/orders/messages?{}", query(&[("where", condition)]))).1;
-    assert!(page("status = paid").contains("1 shown") && !page("status=open").contains("Hint"));
+    assert!(page("status = paid").contains("1 shown. ") && !page("status=open").contains("Hint"));
     assert!(page("staus=paid").contains("the most similar one is status"));
     assert!(page("key = k").contains("(key = k)"));
     assert!(!page("card.secrit=1").contains("secret"));

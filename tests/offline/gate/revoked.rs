@@ -12,11 +12,11 @@ fn live_view(scene: &Scene, viewer: &Console, end: &str) -> String {
     let mut text = String::new();
     while !text.contains("in-time") {
         // The view begins at the end that it finds, and sends a line whenever it has waited.
-        scene.shell.output("echo in-time | klamm produce salaries");
+        scene.shell.output("echo in-time | klamm produce salaries --force");
         let count = page.read_line(&mut text).unwrap();
         assert!(count > 0, "{text}");
     }
-    scene.shell.output(&format!("{end}; echo too-late | klamm produce salaries"));
+    scene.shell.output(&format!("{end}; echo too-late | klamm produce salaries --force"));
     page.read_to_string(&mut text).unwrap();
     text
 }
@@ -51,7 +51,7 @@ fn a_download_breaks_off_with_the_acl() {
     let scene = Scene::new(&DEFAULTS);
     // More than the sockets and the broker buffer.
     scene.shell.write("large", format!("{}\n", "x".repeat(100_000)).repeat(300));
-    scene.shell.output(&format!("klamm produce salaries < large; klamm acl create --user olga {READ}"));
+    scene.shell.output(&format!("klamm produce salaries --force < large; klamm acl create --user olga {READ}"));
     let [olga, _] = scene.doors("olga:olga-secret");
     let mut download = olga.begin("/topics/salaries/download?format=jsonl").into_body().into_reader();
     download.read_exact(&mut [0; 100]).unwrap();

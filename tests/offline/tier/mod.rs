@@ -14,6 +14,7 @@ mod reads;
 mod repairs;
 mod restore;
 mod rounds;
+mod searches;
 mod transactions;
 mod undo;
 mod workers;

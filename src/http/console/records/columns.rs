@@ -1,7 +1,7 @@
 //! The fields of JSON values that get columns of their own, in the list of records and in CSV.
 
 use crate::error::HttpError;
-use crate::tools::filter::{Document, JsonPath, JsonValue, Node, TooExpensive};
+use crate::tools::filter::{Document, JsonPath, JsonValue, Node, ParsedValue, TooExpensive};
 use serde_json::Value;
 
 /// Columns of fields, at most.
@@ -89,10 +89,15 @@ impl Cell {
 }
 
 /// The cell of each path in a value.
-pub(super) fn cells(paths: &[JsonPath], value: &[u8], bytes_max: usize) -> Result<Vec<Option<Cell>>, TooExpensive> {
-    let document = if paths.is_empty() { None } else { Document::parse(value)? };
+pub(super) fn cells(
+    paths: &[JsonPath],
+    value: &ParsedValue<'_>,
+    bytes_max: usize,
+) -> Result<Vec<Option<Cell>>, TooExpensive> {
+    let document = if paths.is_empty() { None } else { value.get()? };
     let Some(document) = document else { return Ok(vec![None; paths.len()]) };
-    paths.iter().map(|path| Cell::new(&path.select(&document)?, value.len(), bytes_max)).collect()
+    let value_bytes = document.root().text().len();
+    paths.iter().map(|path| Cell::new(&path.select(document)?, value_bytes, bytes_max)).collect()
 }
 
 /// The names of the fields in a JSON value that can be columns.
@@ -137,7 +142,7 @@ mod tests {
     fn columns_are_names_of_fields_or_paths() {
         let value = json!({"id": 7, "who": {"first-name": "Ada"}, "items": [{"n": 1}, {"n": 2}], "a,b": 0});
         let paths = parse("id, who.first-name,, items[*].n, $['id','a,b'], none").unwrap();
-        let cells = cells(&paths, value.to_string().as_bytes(), usize::MAX).unwrap();
+        let cells = cells(&paths, &ParsedValue::new(value.to_string().as_bytes()), usize::MAX).unwrap();
         let cells: Vec<_> = cells.iter().map(|cell| cell.as_ref().map(Cell::text)).collect();
         let cells: Vec<_> = cells.iter().map(Option::as_deref).collect();
         assert_eq!(cells, [Some("7"), Some("Ada"), Some("[1,2]"), Some("[7,0]"), None]);
@@ -148,8 +153,11 @@ mod tests {
     #[test]
     fn a_cell_is_a_part_of_the_record() {
         let value = br#"{"a": 19.90, "b": {"z": 1e2, "y": NaN}, "c": "\u00e9\ud83d", "d": 1, "d": 2}"#;
-        let cells: Vec<Cell> =
-            cells(&parse("a,b,c,d").unwrap(), value, usize::MAX).unwrap().into_iter().flatten().collect();
+        let cells: Vec<Cell> = cells(&parse("a,b,c,d").unwrap(), &ParsedValue::new(value), usize::MAX)
+            .unwrap()
+            .into_iter()
+            .flatten()
+            .collect();
         let all = |form: fn(&Cell) -> String| cells.iter().map(form).collect::<Vec<_>>();
         assert_eq!(all(Cell::text), ["19.90", r#"{"z": 1e2, "y": NaN}"#, "é\u{fffd}", "[1,2]"]);
         assert_eq!(all(Cell::to_json), ["19.90", r#"{"y":"NaN","z":1e2}"#, "\"é\u{fffd}\"", "[1,2]"]);
@@ -159,7 +167,8 @@ mod tests {
     #[test]
     fn a_cell_has_a_limit() {
         let value = json!([["x".repeat(20_000)]]).to_string();
-        let first = |path: &str, bytes_max| cells(&parse(path).unwrap(), value.as_bytes(), bytes_max);
+        let first =
+            |path: &str, bytes_max| cells(&parse(path).unwrap(), &ParsedValue::new(value.as_bytes()), bytes_max);
         assert_eq!(first("$[0][0]", 3).unwrap()[0].as_ref().unwrap().to_json(), r#""xxx…""#);
         assert_eq!(first("$[*,*,*,*][*,*,*,*]", usize::MAX), Err(TooExpensive));
     }

@@ -1,9 +1,10 @@
 //! The conditions of a search.
 
+use super::presenter::Shown;
 use crate::console::address::Fields;
 use crate::error::HttpError;
-use crate::record::RecordView;
-use crate::tools::filter::{Document, Filter, JsonPath, TooExpensive, unescape};
+use crate::tools::filter::{Filter, JsonPath, ParsedValue, TooExpensive, unescape};
+use crate::tools::schema::Part;
 use memchr::memmem::Finder;
 
 /// Conditions in the field `where`, at most.
@@ -67,12 +68,22 @@ impl Conditions {
         })
     }
 
-    pub(super) fn matches_all(&self) -> bool {
-        let texts = [&self.text, &self.key, &self.value, &self.header];
-        self.filters.is_empty() && self.path.is_none() && texts.iter().all(|text| text.is_none())
+    /// Whether a condition depends on the key or the value.
+    pub(super) fn reads(&self, part: Part) -> bool {
+        let has_own = match part {
+            Part::Key => self.key.is_some(),
+            Part::Value => self.value.is_some() || self.path.is_some(),
+        };
+        has_own || self.text.is_some() || self.filters_read(part)
     }
 
-    pub(super) fn matches(&self, record: &RecordView<'_>) -> Result<bool, TooExpensive> {
+    /// The same for the conditions in `where`.
+    pub(super) fn filters_read(&self, part: Part) -> bool {
+        self.filters.iter().any(|filter| if part == Part::Key { filter.reads_key() } else { filter.reads_value() })
+    }
+
+    pub(super) fn matches(&self, shown: &Shown<'_>) -> Result<bool, TooExpensive> {
+        let record = &shown.searched;
         let has = |bytes: Option<&[u8]>, text: &SearchText| bytes.is_some_and(|bytes| text.is_in(bytes));
         let in_headers =
             |text: &SearchText| { record.headers }.any(|(name, value)| has(Some(name), text) || has(value, text));
@@ -81,15 +92,15 @@ impl Conditions {
             && self.header.as_ref().is_none_or(in_headers)
             && match &self.path {
                 None => self.value.as_ref().is_none_or(|text| has(record.value, text)),
-                Some(path) => self.matches_at(record.value.unwrap_or_default(), path)?,
+                Some(path) => self.matches_at(shown.json, path)?,
             }
-            && Filter::all_match(&self.filters, record)?)
+            && Filter::all_match_parsed(&self.filters, record, shown.json)?)
     }
 
     /// Whether `path` selects something in a JSON value that contains the text in `self.value`.
-    fn matches_at(&self, value: &[u8], path: &JsonPath) -> Result<bool, TooExpensive> {
-        let Some(document) = Document::parse(value)? else { return Ok(false) };
-        let nodes = path.select(&document)?;
+    fn matches_at(&self, value: &ParsedValue<'_>, path: &JsonPath) -> Result<bool, TooExpensive> {
+        let Some(document) = value.get()? else { return Ok(false) };
+        let nodes = path.select(document)?;
         Ok(nodes.into_iter().any(|found| match (found.value().as_str(), &self.value) {
             (_, None) => true,
             (Some(found), Some(text)) => text.is_in(found.as_bytes()),

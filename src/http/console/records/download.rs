@@ -1,67 +1,118 @@
 //! Downloads all records that match a search, as JSON lines or CSV.
 //!
-//! Invariant: a download that is incomplete breaks off, so that the client reports a failure.
+//! Invariant: a download that is incomplete is refused, or breaks off if it has begun, so that the client reports a failure.
 
 use super::columns::{self, Cell};
-use super::permit::Permit;
-use super::query::whole_search;
+use super::gaps::gap_error;
+use super::query::Query;
 use super::record::{Detail, Record};
-use super::search::SearchEvent;
+use super::running_page::unbuffered;
+use super::search::{Ending, Halted, Output};
 use super::searches::SearchSlot;
-use super::stream::Stream;
+use super::stream::{BodyReceiver, BodySender, channel};
 use crate::console::html::text::iso_time;
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
+use crate::tools::scan::{Cursor, Gap, Progress, Verdict};
 use axum::extract::Path;
+use axum::http::StatusCode;
 use axum::http::header::CONTENT_DISPOSITION;
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
-use std::io;
+use std::time::{Duration, Instant};
 
 /// Lines are sent in chunks of this size.
 const CHUNK_BYTES: usize = 64 << 10;
+/// A smaller chunk is sent after this time. Until the first one, a failure can still say why.
+const CHUNK_TIME: Duration = Duration::from_secs(15);
 /// Without it, Excel does not read CSV as UTF-8.
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
-type Line = fn(&Record, &str) -> String;
-
-pub(super) async fn download(request: PageRequest, Path(topic): Path<String>) -> Result<Response, HttpError> {
-    request.blocking(move |request| respond(request, topic)).await
+#[derive(Clone, Copy)]
+enum FileFormat {
+    JsonLines,
+    Csv,
 }
 
-fn respond(request: &PageRequest, topic: String) -> Result<Response, HttpError> {
+/// The output of a search for a file.
+struct Download {
+    request: PageRequest,
+    topic: String,
+    format: FileFormat,
+    body: BodySender,
+    chunk: String,
+    sent_at: Instant,
+}
+
+pub(super) async fn download(request: PageRequest, Path(topic): Path<String>) -> Result<Response, HttpError> {
+    let file = format!("attachment; filename=\"{topic}.{}\"", request.param("format"));
+    let (format, body) = request.blocking(move |request| start(request, topic)).await?;
+    let content_type = match format {
+        FileFormat::JsonLines => "application/jsonl",
+        FileFormat::Csv => "text/csv; charset=utf-8",
+    };
+    Ok(([(CONTENT_DISPOSITION, file)], unbuffered(content_type, body.begun().await?)).into_response())
+}
+
+fn start(request: &PageRequest, topic: String) -> Result<(FileFormat, BodyReceiver), HttpError> {
     let slot = SearchSlot::take(request)?;
-    let search = whole_search(request, &topic, &request.address.query, Detail::Whole)?;
-    search.presenter.check_visible("download them")?;
-    let format = request.param("format");
-    let (content_type, start, line): (_, _, Line) = match format {
-        "jsonl" => {
-            ("application/jsonl", String::new(), |record, topic| format!("{}\n", Value::from(record.to_json(topic))))
-        }
+    let search = Query::parse(request, &topic, &request.address.query)?.whole_search(request, None, Detail::Whole)?;
+    search.examiner.presenter.check_visible("download them")?;
+    let (format, chunk) = match request.param("format") {
+        "jsonl" => (FileFormat::JsonLines, String::new()),
         "csv" => {
             let heads = ["partition", "offset", "time", "key", "value", "headers"]
                 .into_iter()
                 .chain(columns::names(request.param("columns")));
-            ("text/csv; charset=utf-8", BYTE_ORDER_MARK.to_owned() + &csv_line(heads), |record, _| csv_record(record))
+            (FileFormat::Csv, BYTE_ORDER_MARK.to_owned() + &csv_line(heads))
         }
         _ => return Err(HttpError::invalid("format", "Choose a format: jsonl or csv.")),
     };
-    let file = [(CONTENT_DISPOSITION, format!("attachment; filename=\"{topic}.{format}\""))];
-    let mut chunk = String::new();
-    let permit = Permit::new(request, &topic);
-    let response = Stream { slot, permit, search, content_type, start }.respond(move |event| match event {
-        SearchEvent::Found(record) => {
-            chunk += &line(record, &topic);
-            Ok(if chunk.len() < CHUNK_BYTES { String::new() } else { std::mem::take(&mut chunk) })
+    let (body, receiver) = channel();
+    let download = Download { request: request.clone(), topic, format, body, chunk, sent_at: Instant::now() };
+    search.spawn(request, slot, download)?;
+    Ok((format, receiver))
+}
+
+impl Download {
+    fn send_chunk(&mut self) -> Result<(), Halted> {
+        self.sent_at = Instant::now();
+        self.body.send(std::mem::take(&mut self.chunk))
+    }
+}
+
+impl Output for Download {
+    fn record(&mut self, record: Record) -> Result<(), Halted> {
+        self.chunk += &match self.format {
+            FileFormat::JsonLines => format!("{}\n", Value::from(record.to_json(&self.topic))),
+            FileFormat::Csv => csv_record(&record),
+        };
+        if self.chunk.len() < CHUNK_BYTES { Ok(()) } else { self.send_chunk() }
+    }
+
+    fn checkpoint(&mut self, _: Progress, _: &Cursor) -> Result<(), Halted> {
+        if self.sent_at.elapsed() < CHUNK_TIME { self.body.send(String::new()) } else { self.send_chunk() }
+    }
+
+    fn gap(&mut self, gap: &Gap) -> Result<(), Halted> {
+        Err(self.body.fail(gap_error(&self.request, gap)))
+    }
+
+    fn end(mut self, ending: Ending) {
+        let Ok(verdict) = ending.verdict else { return };
+        if verdict == Verdict::Complete {
+            // If the browser has disconnected, nobody needs the rest.
+            let _ = self.send_chunk();
+            return;
         }
-        SearchEvent::Unreadable(unreadable) => Err(io::Error::other(unreadable.to_string())),
-        SearchEvent::Refused(cause) => Err(io::Error::other(cause.clone())),
-        SearchEvent::Ended { next_start: Some(_), .. } => Err(io::ErrorKind::TimedOut.into()),
-        SearchEvent::Progress(_) | SearchEvent::Idle | SearchEvent::Ended { .. } => Ok(std::mem::take(&mut chunk)),
-    });
-    Ok((file, response?).into_response())
+        let stopped = || {
+            let sentence = "The download was stopped, or took too long. Select fewer records, or use klamm consume.";
+            HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
+        };
+        self.body.fail(verdict.gaps().first().map_or_else(stopped, |gap| gap_error(&self.request, gap)));
+    }
 }
 
 fn csv_record(record: &Record) -> String {
@@ -84,28 +135,16 @@ fn csv_record(record: &Record) -> String {
     csv_line(cells.iter().map(String::as_str))
 }
 
-/// A line as in RFC 4180. A text that a spreadsheet would run as a formula gets an apostrophe in front.
-///
-/// So does every part after a semicolon, tab or line break: a spreadsheet that splits there ignores quotes in the middle of its cells.
+/// A line as in RFC 4180. A cell that a spreadsheet would run as a formula gets an apostrophe in front; the rest of it stays as it is.
 fn csv_line<'a>(cells: impl Iterator<Item = &'a str>) -> String {
-    let is_number = |text: &str| text.parse::<f64>().is_ok_and(f64::is_finite);
     let cell = |text: &str| {
-        if is_number(text) {
-            return text.to_owned();
-        }
-        let mut guarded = String::from(if text.starts_with(['\t', '\r']) { "'" } else { "" });
-        for part in text.split_inclusive([';', '\t', '\r', '\n']) {
-            let start = part.trim_start_matches(|c: char| c.is_whitespace() || c == '"');
-            // An indented array has a number in each line.
-            if start.starts_with(['=', '+', '-', '@']) && !is_number(part.trim().trim_end_matches(',')) {
-                guarded.push('\'');
-            }
-            guarded += part;
-        }
+        let is_number = text.parse::<f64>().is_ok_and(f64::is_finite);
+        let is_formula = text.starts_with(['\t', '\r']) || text.trim_start().starts_with(['=', '+', '-', '@']);
+        let guard = if is_formula && !is_number { "'" } else { "" };
         if text.contains([',', ';', '"', '\t', '\r', '\n']) {
-            format!("\"{}\"", guarded.replace('"', "\"\""))
+            format!("\"{guard}{}\"", text.replace('"', "\"\""))
         } else {
-            guarded
+            format!("{guard}{text}")
         }
     };
     cells.map(cell).collect::<Vec<_>>().join(",") + "\r\n"
@@ -116,10 +155,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_in_csv_stays_text() {
-        let line = csv_line(["a", "b,\"c\"\n", "=1+1", " @x", "-1.5", "-1+cmd", "x;=1", ""].into_iter());
-        assert_eq!(line, "a,\"b,\"\"c\"\"\n\",'=1+1,' @x,-1.5,'-1+cmd,\"x;'=1\",\r\n");
+    fn only_the_start_of_a_cell_is_guarded() {
+        let line = csv_line(["a", "b,\"c\"\n", "=1+1", " @x", "-1.5", "-1+cmd", "x; -5%", "\t1", ""].into_iter());
+        assert_eq!(line, "a,\"b,\"\"c\"\"\n\",'=1+1,' @x,-1.5,'-1+cmd,\"x; -5%\",\"'\t1\",\r\n");
         assert_eq!(csv_line(["[\n -1,\n -2.5\n]"].into_iter()), "\"[\n -1,\n -2.5\n]\"\r\n");
-        assert_eq!(csv_line(["a\n=1\t\"@b"].into_iter()), "\"a\n'=1\t'\"\"@b\"\r\n");
     }
 }

@@ -7,7 +7,9 @@ use crate::config::MaskedField;
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
-use crate::tools::filter::{Document, JsonPath, NodeSet};
+use crate::tools::filter::{Document, JsonPath, NodeSet, ParsedValue};
+use crate::tools::primitive::guess;
+use crate::tools::scan::Cause;
 use crate::tools::schema::{self, Part, Registry, Supplement, Tag, Tagged};
 use crate::types::{Offset, TimestampMs, is_internal};
 use std::borrow::Cow;
@@ -46,6 +48,10 @@ pub(super) struct Shown<'a> {
     pub(super) record: RecordView<'a>,
     /// The same without the names of the branches of unions, for conditions and columns.
     pub(super) searched: RecordView<'a>,
+    /// The searched value, which is parsed once for masks, conditions and columns.
+    pub(super) json: &'a ParsedValue<'a>,
+    /// Why the key and the value were not decoded, if they name a schema.
+    pub(super) undecoded: [Option<Cause>; 2],
     pub(super) key_encoding: Option<Encoding>,
     pub(super) value_encoding: Option<Encoding>,
     pub(super) stored: &'a RecordView<'a>,
@@ -93,6 +99,11 @@ impl Presenter {
         }
     }
 
+    /// For records whose content nobody looks at.
+    pub(super) fn without_registry(self) -> Presenter {
+        Presenter { registry: None, ..self }
+    }
+
     pub(super) fn has_masks(&self) -> bool {
         !self.masks.is_empty()
     }
@@ -123,17 +134,26 @@ impl Presenter {
     /// Calls `work` with the record as viewers see it. May wait for the schema registry.
     pub(super) fn present<T>(&self, stored: &RecordView<'_>, work: impl FnOnce(&Shown<'_>) -> T) -> T {
         let mut key = self.decode(stored, Part::Key, stored.key);
-        let mut value = self.decode(stored, Part::Value, stored.value);
+        let value = self.decode(stored, Part::Value, stored.value);
         if self.masks.contains(&MaskedField::Key) {
             key = Field { bytes: stored.key.and(Some(MASK.as_bytes().into())), ..Field::default() };
         }
-        if self.paths().next().is_some() && self.escapes_paths(stored, &value) {
-            value = Field { bytes: Some(MASK.as_bytes().into()), ..Field::default() };
-        } else if let Some(masked) = value.searched().and_then(|value| self.mask_value(value)) {
-            // The error of a value that could not be decoded may quote it.
-            let encoding = value.encoding.filter(Encoding::is_decoded);
-            value = Field { bytes: Some(masked.into()), bare_json: None, encoding };
-        }
+        let undecoded =
+            [self.failure(&key), self.failure(&value).filter(|_| !self.masks.contains(&MaskedField::Value))];
+        let json = ParsedValue::new(value.searched().unwrap_or_default());
+        let masked_value = if self.paths().next().is_some() && self.escapes_paths(stored, &value) {
+            Some(Field { bytes: Some(MASK.as_bytes().into()), ..Field::default() })
+        } else {
+            value.searched().and_then(|bytes| self.mask_value(bytes, &json)).map(|masked| {
+                // The error of a value that could not be decoded may quote it.
+                let encoding = value.encoding.clone().filter(Encoding::is_decoded);
+                Field { bytes: Some(masked.into()), bare_json: None, encoding }
+            })
+        };
+        // Conditions must not see what a mask has replaced, so a value that has changed is parsed again.
+        let masked_json = masked_value.as_ref().map(|value| ParsedValue::new(value.searched().unwrap_or_default()));
+        let json = masked_json.as_ref().unwrap_or(&json);
+        let value = masked_value.as_ref().unwrap_or(&value);
         let batch = self.mask_headers(stored);
         let records =
             batch.as_deref().map(|batch| BatchView::parse(batch).and_then(|view| view.records(DECOMPRESSED_BYTES_MAX)));
@@ -142,10 +162,11 @@ impl Presenter {
             records.as_mut().map(|records| records.next_record().and_then(Result::ok).expect("the batch has a record"));
         let headers = masked.map_or(stored.headers, |masked| masked.headers);
         let key_encoding = key.encoding.take();
-        let value_encoding = value.encoding.take();
+        let value_encoding = value.encoding.clone();
         let record = RecordView { key: key.bytes.as_deref(), value: value.bytes.as_deref(), headers, ..*stored };
         let searched = RecordView { key: key.searched(), value: value.searched(), ..record };
-        work(&Shown { record, searched, key_encoding, value_encoding, stored, is_hidden: self.hides_records })
+        let is_hidden = self.hides_records;
+        work(&Shown { record, searched, json, undecoded, key_encoding, value_encoding, stored, is_hidden })
     }
 
     /// What `klamm produce` needs beside the JSON of a decoded key or value. The stored bytes of a masked value are left out.
@@ -187,6 +208,24 @@ impl Presenter {
         Field { encoding: Some(Encoding { tag: tagged.tag, has_opaque_parts, decoded, version: None }), ..field }
     }
 
+    /// Why a key or value that names a schema was not decoded.
+    fn failure(&self, field: &Field<'_>) -> Option<Cause> {
+        // The eight bytes of a large number can begin like Confluent's format.
+        let is_number = || field.bytes.as_deref().and_then(guess).is_some();
+        match &field.encoding.as_ref()?.decoded {
+            Some(Ok(_)) => None,
+            None | Some(Err(schema::Error::NotFound(_))) if is_number() => None,
+            None => Some(Cause::NotDecoded("it has a schema; set schema_registry under [admin]".into())),
+            Some(Err(error)) => Some(match Cause::from(error) {
+                // The error may quote the value.
+                Cause::NotDecoded(_) if self.has_masks() => {
+                    Cause::NotDecoded("its schema is unknown, or does not match it".into())
+                }
+                cause => cause,
+            }),
+        }
+    }
+
     fn paths(&self) -> impl Iterator<Item = &JsonPath> {
         self.masks.iter().filter_map(|mask| if let MaskedField::Path(path) = mask { Some(path) } else { None })
     }
@@ -211,7 +250,7 @@ impl Presenter {
     }
 
     /// The masked value; `None` if no rule changes it.
-    fn mask_value(&self, value: &[u8]) -> Option<Vec<u8>> {
+    fn mask_value(&self, value: &[u8], parsed: &ParsedValue<'_>) -> Option<Vec<u8>> {
         if self.masks.contains(&MaskedField::Value) {
             return Some(MASK.into());
         }
@@ -219,7 +258,7 @@ impl Presenter {
         if paths.is_empty() {
             return None;
         }
-        let Ok(parsed) = Document::parse(value) else { return Some(MASK.into()) };
+        let Ok(parsed) = parsed.get() else { return Some(MASK.into()) };
         let Some(json) = parsed else {
             let is_plain =
                 |letter: char| !matches!(letter, '{' | '[' | '<') && (letter.is_whitespace() || !letter.is_control());
@@ -228,7 +267,7 @@ impl Presenter {
         // All paths select before any replaces, because one may depend on a field that another masks.
         let mut selected = NodeSet::default();
         for path in paths {
-            let Ok(nodes) = path.select(&json) else { return Some(MASK.into()) };
+            let Ok(nodes) = path.select(json) else { return Some(MASK.into()) };
             selected.add(&nodes);
         }
         (!selected.is_empty()).then(|| json.replace(&selected, &format!("\"{MASK}\"")).into_bytes())
@@ -267,7 +306,7 @@ mod tests {
 
     fn masked(paths: &[&str], value: &[u8]) -> String {
         let masks = paths.iter().map(|path| MaskedField::Path(JsonPath::parse(path).unwrap())).collect();
-        let masked = Presenter { masks, ..Presenter::default() }.mask_value(value);
+        let masked = Presenter { masks, ..Presenter::default() }.mask_value(value, &ParsedValue::new(value));
         String::from_utf8(masked.unwrap_or_else(|| value.to_vec())).unwrap()
     }
 

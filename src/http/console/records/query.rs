@@ -1,181 +1,278 @@
 //! Parses the query of a search.
+//!
+//! Invariant: the field `cursor` only says where a page continues. Downloads and copies ignore it, so they cover all pages.
 
 use super::columns;
 use super::conditions::Conditions;
+use super::examiner::Examiner;
+use super::gaps::lookup_error;
 use super::presenter::Presenter;
-use super::read::find_partition;
 use super::record::Detail;
-use super::search::{Search, StartAt, Until};
+use super::search::{Permit, Search};
+use crate::BROKER_TIMEOUT;
+use crate::client::OffsetSpec;
 use crate::console::address::{Address, Fields};
-use crate::console::html::text::count;
-use crate::console::partition::AnyPartition;
+use crate::console::html::text::{count, iso_time};
 use crate::console::quota::Quota;
 use crate::console::request::{PageRequest, parse_time};
 use crate::console::topics::find;
 use crate::error::HttpError;
+use crate::metadata::Topic;
 use crate::security::Operation;
-use crate::types::{TimestampMs, next_time_of_day};
-use axum::http::StatusCode;
-use std::collections::BTreeMap;
+use crate::tools::scan::{Cursor, Limits, Order, Position, Scan, Selection, Source, Transactions};
+use crate::types::{PartitionIndex, TimestampMs, next_time_of_day};
+use std::time::{Duration, Instant};
 
 /// Records on a page by default.
 pub(super) const RECORDS_DEFAULT: usize = 50;
 /// Records on a page at most.
 const RECORDS_MAX: usize = 1000;
+/// Time limit of a page.
+const TIME_MAX: Duration = Duration::from_secs(60);
+/// Time limit of a search that tails a topic, or counts, downloads or copies records.
+const LONG_TIME_MAX: Duration = Duration::from_mins(30);
+/// Time limit of a request with which the script continues a live page.
+const BRIEF_TIME_MAX: Duration = Duration::from_secs(1);
+/// How long a download or a copy waits for open transactions.
+const TRANSACTION_WAIT: Duration = Duration::from_secs(10);
+/// The keys among which a search finds the latest records, in about 13 MB.
+const KEYS_MAX: usize = 400_000;
 
-/// The search for one page of records.
-pub(super) fn page_search(request: &PageRequest, topic: &str, query: &Fields) -> Result<Search, HttpError> {
-    parse_search(request, topic, query, Detail::Preview)
+/// Where a search starts, and in which direction it goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Start {
+    Newest,
+    Oldest,
+    /// Forwards from the same offset in each partition.
+    Offset(i64),
+    /// Forwards through the records with this timestamp or a later one.
+    Time(TimestampMs),
+    /// Only records that are written from now on.
+    Now,
 }
 
-fn parse_search(request: &PageRequest, topic: &str, query: &Fields, detail: Detail) -> Result<Search, HttpError> {
-    let found = find(request, topic, Operation::Read)?;
-    let presenter = Presenter::new(request, topic);
-    // The hits of a search would reveal the content.
-    if Conditions::are_in(query) {
-        presenter.check_visible("search by key, value or header")?;
-    }
-    let conditions = Conditions::parse(query)?;
-    let partitions = match query.get("partition").trim() {
-        "" => AnyPartition::for_topic(request, &found),
-        index => {
-            let index =
-                index.parse().map_err(|_| HttpError::invalid("partition", "Enter the number of a partition."))?;
-            vec![find_partition(request, topic, index).map_err(|error| error.in_field("partition"))?]
-        }
-    };
-    let start_at = start_at(query, request.now())?;
-    let latest_only = query.get("keys") == "latest";
-    if latest_only {
-        presenter.check_visible("compare keys")?;
-        if start_at == StartAt::Now {
+/// The first offset or time that a search leaves out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Until {
+    End,
+    Offset(i64),
+    Time(TimestampMs),
+}
+
+/// What a viewer has asked for.
+pub(super) struct Query {
+    topic: String,
+    /// `None` for all partitions.
+    pub(super) partition: Option<i32>,
+    start: Start,
+    until: Until,
+    latest_only: bool,
+    /// The records on a page.
+    pub(super) limit: usize,
+    /// Whether a page also counts the matches beyond its limit.
+    pub(super) counts_all: bool,
+    pub(super) is_brief: bool,
+    fields: Fields,
+}
+
+impl Query {
+    /// # Errors
+    /// The viewer may not read the topic, or a field is invalid.
+    pub(super) fn parse(request: &PageRequest, topic: &str, fields: &Fields) -> Result<Query, HttpError> {
+        let found = find(request, topic, Operation::Read)?;
+        let start = parse_start(fields, request.now())?;
+        let latest_only = fields.get("keys") == "latest";
+        if latest_only && start == Start::Now {
             return Err(HttpError::invalid("keys", "A live search shows every new record. Choose “all records”."));
         }
+        let limit = match fields.get("limit").trim() {
+            "" if start == Start::Now => RECORDS_MAX,
+            "" => RECORDS_DEFAULT,
+            limit => limit.parse().ok().filter(|limit| (1..=RECORDS_MAX).contains(limit)).ok_or_else(|| {
+                HttpError::invalid("limit", format!("Enter a number from 1 to {}.", count(RECORDS_MAX)))
+            })?,
+        };
+        Ok(Query {
+            topic: topic.to_owned(),
+            partition: parse_partition(&found, fields.get("partition").trim())?,
+            start,
+            until: parse_until(fields.get("until").trim(), start, request.now())?,
+            latest_only,
+            limit,
+            counts_all: fields.has("count") && start != Start::Now,
+            is_brief: fields.has("brief") && start == Start::Now,
+            fields: fields.clone(),
+        })
     }
-    let quota = Quota::for_read(request)?;
-    let limit = match query.get("limit").trim() {
-        "" if start_at == StartAt::Now => RECORDS_MAX,
-        "" => RECORDS_DEFAULT,
-        limit => (limit.parse().ok().filter(|limit| (1..=RECORDS_MAX).contains(limit)))
-            .ok_or_else(|| HttpError::invalid("limit", format!("Enter a number from 1 to {}.", count(RECORDS_MAX))))?,
-    };
-    let columns = columns::parse(query.get("columns"))?;
-    // Before `until`, which looks up a time below the high watermarks.
-    let partitions =
-        if detail == Detail::Preview { partitions } else { AnyPartition::with_current_ends(request, partitions)? };
-    let until = until(query.get("until").trim(), &start_at, &partitions, request.now())?;
-    Ok(Search { partitions, start_at, until, conditions, presenter, columns, limit, detail, latest_only, quota })
-}
 
-/// The search for all matching records that a `read_committed` consumer gets, in the order in which they were written.
-pub(super) fn whole_search(
-    request: &PageRequest,
-    topic: &str,
-    query: &Fields,
-    detail: Detail,
-) -> Result<Search, HttpError> {
-    let search = parse_search(request, topic, query, detail)?;
-    if let Some(sentence) = missing_partitions(request, topic, query, &search) {
-        return Err(HttpError::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            sentence + " Choose a single partition, or try again later.",
-        ));
+    pub(super) fn is_live(&self) -> bool {
+        self.start == Start::Now
     }
-    let start_at = match search.start_at {
-        StartAt::Offset(_) | StartAt::Time(_) => search.start_at.clone(),
-        StartAt::Newest(_) | StartAt::Oldest(_) | StartAt::Now => StartAt::Oldest(BTreeMap::new()),
-    };
-    Ok(Search { start_at, limit: usize::MAX, ..search })
-}
 
-/// A sentence on the partitions that a search should cover, but cannot.
-pub(super) fn missing_partitions(
-    request: &PageRequest,
-    topic: &str,
-    query: &Fields,
-    search: &Search,
-) -> Option<String> {
-    if let Some(hiding) = search.partitions.iter().find(|partition| partition.check_end().is_err()) {
-        return Some(format!("The end of partition {} is not known yet, so records may be missing.", hiding.index()));
+    pub(super) fn start_time(&self) -> Option<TimestampMs> {
+        if let Start::Time(time) = self.start { Some(time) } else { None }
     }
-    let all = request.services().image().topic(topic)?.partitions.len();
-    let read = search.partitions.len();
-    let is_incomplete = query.get("partition").trim().is_empty() && read < all;
-    is_incomplete.then(|| format!("Only {read} of {all} partitions are available."))
-}
 
-fn start_at(query: &Fields, now: TimestampMs) -> Result<StartAt, HttpError> {
-    let at = query.get("at").trim();
-    Ok(match query.get("from") {
-        "now" => StartAt::Now,
-        "offset" => {
-            StartAt::Offset(at.parse().map_err(|_| HttpError::invalid("at", "Enter the offset as a whole number."))?)
+    /// The address of the first page. Its times are absolute, because an age or a time of day would later select other records.
+    pub(super) fn address(&self) -> Address {
+        let mut address = Address::new(format!("topics/{}/messages", self.topic));
+        address.query = self.fields.clone();
+        let until = if let Until::Time(time) = self.until { Some(time) } else { None };
+        for (name, time) in [("at", self.start_time()), ("until", until)] {
+            if let Some(time) = time.and_then(iso_time) {
+                address = address.with(name, &time);
+            }
         }
-        "time" => StartAt::Time(parse_time(at, now)?),
-        "oldest" => StartAt::Oldest(positions(at)?),
-        "newest" | "" => StartAt::Newest(positions(at)?),
+        address.with("cursor", "").with("count", "").with("brief", "")
+    }
+
+    /// The search for one page of records.
+    pub(super) fn page_search(&self, request: &PageRequest) -> Result<Search, HttpError> {
+        let invalid = || HttpError::invalid("cursor", "This link is incomplete. Search again.");
+        let cursor = Some(self.fields.get("cursor")).filter(|text| !text.is_empty());
+        let cursor = cursor.map(|text| Cursor::parse(&self.topic, text).ok_or_else(invalid)).transpose()?;
+        let mut selection = self.selection();
+        if !self.latest_only {
+            selection.transactions = Transactions::Marked;
+        }
+        match self.start {
+            Start::Newest => selection.order = Order::NewestFirst,
+            Start::Now => (selection.from, selection.until) = (Position::Spec(OffsetSpec::End), None),
+            Start::Oldest | Start::Offset(_) | Start::Time(_) => {}
+        }
+        let mut search = self.search(request, selection, cursor, Detail::Preview)?;
+        if !self.counts_all {
+            search.limits.records = self.limit;
+        }
+        if self.is_brief {
+            search.limits.deadline = Some(Instant::now() + BRIEF_TIME_MAX);
+        } else if !self.is_live() && !self.counts_all {
+            search.limits.deadline = Some(Instant::now() + TIME_MAX);
+        }
+        Ok(search)
+    }
+
+    /// The search for all matching records that a `read_committed` consumer gets, the oldest first.
+    pub(super) fn whole_search(
+        &self,
+        request: &PageRequest,
+        cursor: Option<Cursor>,
+        detail: Detail,
+    ) -> Result<Search, HttpError> {
+        let mut search = self.search(request, self.selection(), cursor, detail)?;
+        search.limits.transaction_wait = TRANSACTION_WAIT;
+        Ok(search)
+    }
+
+    fn selection(&self) -> Selection {
+        let mut selection = Selection::new(Source::topic(&self.topic, self.partition.as_slice()));
+        selection.order = Order::OldestFirst;
+        selection.latest_per_key = self.latest_only;
+        match self.start {
+            Start::Offset(offset) => selection.from = Position::Offset(offset),
+            Start::Time(time) => selection.from = Position::Spec(OffsetSpec::At(time.0.max(0))),
+            Start::Newest | Start::Oldest | Start::Now => {}
+        }
+        // Older records can follow a newer one, so a time ends no partition: each record is compared with it.
+        let first = self.start_time().map(|time| time.0);
+        selection.times = first.map(|first| first..i64::MAX);
+        match self.until {
+            Until::Offset(offset) => selection.until = Some(Position::Offset(offset)),
+            Until::Time(time) => selection.times = Some(first.unwrap_or(i64::MIN)..time.0),
+            Until::End => {}
+        }
+        selection
+    }
+
+    fn search(
+        &self,
+        request: &PageRequest,
+        selection: Selection,
+        cursor: Option<Cursor>,
+        detail: Detail,
+    ) -> Result<Search, HttpError> {
+        let presenter = Presenter::new(request, &self.topic);
+        // The hits of a search would reveal the content.
+        if Conditions::are_in(&self.fields) {
+            presenter.check_visible("search by key, value or header")?;
+        }
+        if self.latest_only {
+            presenter.check_visible("compare keys")?;
+        }
+        let conditions = Conditions::parse(&self.fields)?;
+        let columns = columns::parse(self.fields.get("columns"))?;
+        Ok(Search {
+            quota: Quota::for_read(request)?,
+            scan: open_scan(request, selection, cursor)?,
+            limits: Limits { deadline: Some(Instant::now() + LONG_TIME_MAX), keys: KEYS_MAX, ..Limits::default() },
+            examiner: Examiner::new(conditions, presenter, columns, detail),
+            permit: Permit::new(request, &self.topic),
+        })
+    }
+}
+
+/// A scan with the broker's own rights. The caller has checked those of the viewer.
+pub(super) fn open_scan(
+    request: &PageRequest,
+    selection: Selection,
+    cursor: Option<Cursor>,
+) -> Result<Scan, HttpError> {
+    let router = request.services().router.with_timeout(BROKER_TIMEOUT);
+    request.wait(Scan::new(router, selection, cursor)).map_err(|error| lookup_error(request, &error))
+}
+
+/// # Errors
+/// The topic has no such partition.
+pub(super) fn check_partition(topic: &Topic, index: i32) -> Result<i32, HttpError> {
+    let missing = || HttpError::not_found(&format!("partition {index} of topic {}", topic.name));
+    topic.partition(PartitionIndex(index)).map(|_| index).ok_or_else(missing)
+}
+
+fn parse_partition(topic: &Topic, text: &str) -> Result<Option<i32>, HttpError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let index = text.parse().map_err(|_| HttpError::invalid("partition", "Enter the number of a partition."))?;
+    check_partition(topic, index).map(Some).map_err(|error| error.in_field("partition"))
+}
+
+fn parse_start(fields: &Fields, now: TimestampMs) -> Result<Start, HttpError> {
+    let at = fields.get("at").trim();
+    Ok(match fields.get("from") {
+        "now" => Start::Now,
+        "offset" => {
+            Start::Offset(at.parse().map_err(|_| HttpError::invalid("at", "Enter the offset as a whole number."))?)
+        }
+        "time" => Start::Time(parse_time(at, now)?),
+        "oldest" | "newest" | "" if !at.is_empty() => {
+            let sentence = "Choose “from an offset” or “from a time”, or leave this field empty.";
+            return Err(HttpError::invalid("at", sentence));
+        }
+        "oldest" => Start::Oldest,
+        "newest" | "" => Start::Newest,
         _ => return Err(HttpError::invalid("from", "Choose where to start: newest, oldest, offset, time or now.")),
     })
 }
 
-fn until(text: &str, start_at: &StartAt, partitions: &[AnyPartition], now: TimestampMs) -> Result<Until, HttpError> {
+fn parse_until(text: &str, start: Start, now: TimestampMs) -> Result<Until, HttpError> {
     if text.is_empty() {
-        return Ok(Until::default());
+        return Ok(Until::End);
     }
-    if *start_at == StartAt::Now {
+    if start == Start::Now {
         return Err(HttpError::invalid("until", "A live search has no end. Leave this field empty."));
     }
     let too_early = || HttpError::invalid("until", "Enter an end that is after the start.");
     if let Ok(offset) = text.parse::<i64>() {
-        if offset < 0 || matches!(start_at, StartAt::Offset(start) if offset < *start) {
+        if offset < 0 || matches!(start, Start::Offset(first) if offset < first) {
             return Err(too_early());
         }
-        return Ok(Until {
-            offsets: partitions.iter().map(|partition| (partition.index(), offset)).collect(),
-            time: None,
-        });
+        return Ok(Until::Offset(offset));
     }
-    let start = if let StartAt::Time(start) = start_at { Some(*start) } else { None };
+    let start = if let Start::Time(start) = start { Some(start) } else { None };
     let time = start.and_then(|start| next_time_of_day(text, start)).map_or_else(|| parse_time(text, now), Ok);
     let time = time.map_err(|error| error.in_field("until"))?;
     if Some(time) < start {
         return Err(too_early());
     }
-    let offsets = partitions.iter().map(|partition| Ok((partition.index(), partition.offset_at(time)?.0)));
-    Ok(Until { offsets: offsets.collect::<Result<_, HttpError>>()?, time: Some(time) })
-}
-
-/// The address that continues a search at `start_at`; `None` if it cannot be continued.
-pub(super) fn continue_at(address: &Address, start_at: &StartAt) -> Option<Address> {
-    let (from, positions) = match start_at {
-        StartAt::Newest(positions) => ("newest", positions),
-        StartAt::Oldest(positions) => ("oldest", positions),
-        StartAt::Offset(_) | StartAt::Time(_) | StartAt::Now => return None,
-    };
-    let at: Vec<String> = positions.iter().map(|(partition, offset)| format!("{partition}:{offset}")).collect();
-    Some(address.with("from", from).with("at", &at.join(",")))
-}
-
-/// Parses `PARTITION:OFFSET,…`.
-fn positions(text: &str) -> Result<BTreeMap<i32, i64>, HttpError> {
-    let position = |text: &str| {
-        let (partition, offset) = text.split_once(':')?;
-        Some((partition.trim().parse().ok()?, offset.trim().parse::<i64>().ok()?.max(0)))
-    };
-    let read = text.split(',').filter(|text| !text.trim().is_empty()).map(position).collect::<Option<_>>();
-    read.ok_or_else(|| HttpError::invalid("at", "Choose “from an offset” or “from a time”, or leave this field empty."))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_search_continues_where_it_ended() {
-        let end = StartAt::Oldest(BTreeMap::from([(0, 7), (3, 9)]));
-        let next = continue_at(&Address::new("t").with("key", "a&b"), &end).unwrap();
-        let again = Address::from_uri(&format!("/{next}").parse().unwrap()).query;
-        assert_eq!(start_at(&again, TimestampMs(0)).unwrap(), end);
-        assert_eq!(again.get("key"), "a&b");
-    }
+    Ok(Until::Time(time))
 }

@@ -1,14 +1,14 @@
 //! A record that was read for a page, a download or a copy, and its forms as HTML and JSON.
 
 use super::columns::{self, Cell};
-use super::outcomes::Outcome;
 use super::presenter::{Encoding, Presenter, Shown};
 use super::subjects::Subjects;
 use crate::console::html::layout::{Tone, badge};
 use crate::console::html::text::{FormattedBytes, bytes, count, line};
-use crate::record::{BatchInfo, RecordView};
+use crate::record::RecordView;
 use crate::tools::filter::{JsonPath, TooExpensive};
 use crate::tools::primitive::guess;
+use crate::tools::scan::{self, Outcome};
 use crate::tools::schema::Part;
 use crate::types::TimestampMs;
 use crate::wire::dead_letter_headers;
@@ -99,7 +99,7 @@ pub(super) struct Record {
 }
 
 impl Record {
-    pub(super) fn new(partition: i32, batch: &BatchInfo, shown: &Shown<'_>, detail: Detail) -> Record {
+    pub(super) fn new(scanned: &scan::Record<'_>, shown: &Shown<'_>, detail: Detail) -> Record {
         let (record, bytes_max, headers_max) = match detail {
             Detail::Preview => (&shown.record, PREVIEW_BYTES, HEADERS_MAX),
             Detail::Page => (&shown.record, 1 << 20, 20 * HEADERS_MAX),
@@ -110,10 +110,10 @@ impl Record {
         let headers = record.headers.flat_map(|(name, value)| [Some(name), value]);
         let mut fields = [record.key, record.value].into_iter().chain(headers).flatten();
         Record {
-            partition,
-            offset: batch.base_offset.0 + i64::from(record.offset_delta),
-            time: record.timestamp(batch),
-            outcome: None,
+            partition: scanned.partition.1,
+            offset: scanned.offset,
+            time: TimestampMs(scanned.timestamp),
+            outcome: scanned.outcome,
             value_bytes: shown.stored.value.map_or(0, <[u8]>::len),
             content: is_kept.then(|| RecordContent::cut(record, bytes_max, headers_max)),
             cells: Vec::new(),
@@ -153,9 +153,11 @@ impl Record {
         paths: &[JsonPath],
         detail: Detail,
     ) -> Result<Record, TooExpensive> {
-        let value = shown.searched.value.filter(|_| !shown.is_hidden).unwrap_or_default();
+        if shown.is_hidden {
+            return Ok(Record { cells: vec![None; paths.len()], ..self });
+        }
         let bytes_max = if detail == Detail::Preview { PREVIEW_BYTES } else { usize::MAX };
-        Ok(Record { cells: columns::cells(paths, value, bytes_max)?, ..self })
+        Ok(Record { cells: columns::cells(paths, shown.json, bytes_max)?, ..self })
     }
 
     /// The record in the format of `klamm consume -J`, which `klamm produce -J` reads.

@@ -1,14 +1,15 @@
 //! Turns the errors of a redrive into those of the console.
 
-use super::read::Unreadable;
+use super::gaps::gap_error;
 use super::send::record_error;
-use crate::client::{self, Destination, Refused};
+use crate::client::{self, DamagedBatch, Destination, Partition, Refused};
 use crate::console::brokers;
 use crate::console::html::text::counted;
 use crate::console::partition::unknown_end;
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
 use crate::tools::redrive::{Error, GROUP};
+use crate::tools::scan::{Cause, Gap};
 use crate::wire::ErrorCode;
 use axum::http::StatusCode;
 
@@ -36,23 +37,12 @@ pub(super) fn http_error(request: &PageRequest, error: Error) -> HttpError {
             unknown_end(&refused.what)
         }
         Error::Request(client::Error::Damaged(batch)) | Error::Read { cause: client::Error::Damaged(batch), .. } => {
-            Unreadable {
-                partition: batch.partition.1,
-                offset: batch.offset,
-                is_damaged: true,
-                reason: batch.fault.clone(),
-            }
-            .into()
+            read_error(request, &batch.partition, batch.offset, Cause::Damage(DamagedBatch::clone(batch)))
         }
         Error::Request(cause) => {
             HttpError::new(StatusCode::BAD_GATEWAY, format!("A request of the redrive failed: {cause}."))
         }
-        Error::Read { partition, offset, cause } => {
-            let (topic, index) = partition.as_ref();
-            let is_damaged = cause.error_code() == Some(ErrorCode::CorruptMessage);
-            let reason = brokers::read_error(request, broker(Destination::Leader(topic, *index)), cause).cause();
-            Unreadable { partition: *index, offset: *offset, is_damaged, reason }.into()
-        }
+        Error::Read { partition, offset, cause } => read_error(request, partition, *offset, cause.clone().into()),
         Error::NotSent { sent, offset, cause } => {
             let sent = counted(*sent, "dead letter");
             HttpError::conflict(format!("Sent {sent}, but not the one at offset {offset}: {}", refusal(cause)))
@@ -66,6 +56,10 @@ pub(super) fn http_error(request: &PageRequest, error: Error) -> HttpError {
             not_stored(cause)
         )),
     }
+}
+
+fn read_error(request: &PageRequest, partition: &Partition, offset: i64, cause: Cause) -> HttpError {
+    gap_error(request, &Gap { partition: partition.clone(), offsets: offset..offset + 1, cause })
 }
 
 /// Why a record was not acknowledged.

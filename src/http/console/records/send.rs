@@ -1,7 +1,7 @@
 //! Sends a record: a new one, or an edited copy.
 
+use super::lookup::Lookup;
 use super::presenter::Presenter;
-use super::read::{find_partition, with_record};
 use super::record::RecordContent;
 use super::send_checks::{FORCE, ORIGIN, PLAIN, admit, origin, place};
 use super::subjects::{Subjects, registry_of};
@@ -13,7 +13,6 @@ use crate::console::forward::{CLIENT_ID, client};
 use crate::console::html::form::Form;
 use crate::console::html::layout::Head;
 use crate::console::page::Page;
-use crate::console::quota::Quota;
 use crate::console::request::PageRequest;
 use crate::console::submission::Submission;
 use crate::console::topics;
@@ -34,7 +33,7 @@ use serde::Serialize;
 const EDITED_BYTES_MAX: usize = 256 << 10;
 
 /// Appends one record at the leader of its partition, compressed if it fits only then. The viewer must have the permission. Blocks the calling thread.
-pub(super) fn append(
+fn append(
     request: &PageRequest,
     topic: &str,
     record: &RecordContent,
@@ -129,10 +128,7 @@ pub(super) fn build(request: &PageRequest, topic: &str) -> Result<Draft, HttpErr
     let original = request.param("partition").parse().ok().zip(request.param("offset").parse().ok());
     if let Some((partition, offset)) = original {
         Presenter::new(request, topic).check_unchanged("edit them")?;
-        let partition = find_partition(request, topic, partition)?;
-        record = with_record(&Quota::for_read(request)?, &partition, Offset(offset), |_, record| {
-            RecordContent::copy_from(record)
-        })?;
+        record = Lookup::new(request, topic, partition)?.content(offset)?;
     }
     if record.bytes() > EDITED_BYTES_MAX {
         let sentence =
@@ -312,10 +308,8 @@ fn try_send(submission: &Submission, topic: &str) -> Result<String, HttpError> {
     let offset = append(request, topic, &record, partition, request.now())
         .map_err(|error| HttpError::conflict(format!("Could not send the record: {}.", error.trim_end_matches('.'))))?;
     info!(topic, %partition, %offset, user = request.viewer.user(), "record sent from the console");
-    Ok(match find_partition(request, topic, partition.0) {
-        Ok(_) => format!("topics/{topic}/{partition}/{offset}"),
-        Err(_) => format!("topics/{topic}"),
-    })
+    let may_read = request.allows(Operation::Read, Resource::Topic(topic));
+    Ok(if may_read { format!("topics/{topic}/{partition}/{offset}") } else { format!("topics/{topic}") })
 }
 
 #[cfg(test)]

@@ -1,24 +1,20 @@
 //! The page of one record, and its value as a download.
 
-use super::outcomes::Outcomes;
+use super::lookup::Lookup;
 use super::presenter::Presenter;
-use super::read::{find_partition, with_record};
 use super::record::{Detail, Record};
 use crate::console::html::layout::{Head, Precision, moment, tile};
 use crate::console::html::text::bytes;
 use crate::console::page::{self, Page};
-use crate::console::quota::Quota;
-use crate::console::request::PageRequest;
+use crate::console::request::{Format, PageRequest};
 use crate::console::topics;
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
-use crate::types::Offset;
 use axum::extract::Path;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use maud::{Html, html};
 use serde::{Serialize, Serializer};
-use std::ops::Range;
 
 /// A topic, a partition and an offset.
 type Location = (String, i32, i64);
@@ -26,7 +22,11 @@ type Location = (String, i32, i64);
 struct RecordPage {
     topic: String,
     record: Record,
-    offsets: Range<Offset>,
+    /// The offset in the address. If it has no record, the page shows the next one.
+    asked: i64,
+    /// The offsets of its neighbours.
+    previous: Option<i64>,
+    next: Option<i64>,
     /// Whether the viewer may see the stored bytes.
     is_unchanged: bool,
 }
@@ -38,21 +38,27 @@ impl Serialize for RecordPage {
 }
 
 pub(super) async fn show(request: PageRequest, Path((topic, index, offset)): Path<Location>) -> Response {
-    let build = move |request: &PageRequest| {
-        let partition = find_partition(request, &topic, index)?.reaching(request, Offset(offset));
-        let presenter = Presenter::new(request, &topic);
-        let (mut record, outcome) =
-            with_record(&Quota::for_read(request)?, &partition, Offset(offset), |batch, stored| {
-                let record = presenter.present(stored, |shown| {
-                    Record::new(index, batch, shown, Detail::Page).with_subjects(shown, &presenter.subjects)
-                });
-                (record, Outcomes::default().find(&partition, batch, batch.size_bytes as usize))
-            })?;
-        record.outcome = outcome?;
-        let is_unchanged = !presenter.hides_records && !presenter.has_masks();
-        Ok(RecordPage { topic, record, offsets: partition.offsets(), is_unchanged })
-    };
-    page::show(request, build).await
+    page::show(request, move |request| build(request, &topic, index, offset)).await
+}
+
+fn build(request: &PageRequest, topic: &str, index: i32, asked: i64) -> Result<RecordPage, HttpError> {
+    let lookup = Lookup::new(request, topic, index)?;
+    let presenter = Presenter::new(request, topic);
+    let record = lookup.at_or_after(asked, |record| {
+        presenter.present(record.stored, |shown| {
+            Record::new(record, shown, Detail::Page).with_subjects(shown, &presenter.subjects)
+        })
+    })?;
+    let record = record.ok_or_else(|| HttpError::not_found("record at or after this offset"))?;
+    let is_unchanged = !presenter.hides_records && !presenter.has_masks();
+    let offset = record.offset;
+    let mut page = RecordPage { topic: topic.to_owned(), record, asked, previous: None, next: None, is_unchanged };
+    if request.format == Format::Html {
+        // If a neighbour cannot be read, its page says why.
+        page.previous = lookup.offset_before(offset).unwrap_or((offset > 0).then_some(offset - 1));
+        page.next = lookup.at_or_after(offset + 1, |record| record.offset).unwrap_or(Some(offset + 1));
+    }
+    Ok(page)
 }
 
 impl Page for RecordPage {
@@ -64,6 +70,11 @@ impl Page for RecordPage {
         let (topic, Record { partition, offset, .. }) = (&self.topic, &self.record);
         let address = |offset: i64| format!("topics/{topic}/{partition}/{offset}");
         html! {
+            @if self.asked != *offset {
+                p.diagnosis role="status" {
+                    "Offset " (self.asked) " has no record: it was deleted or compacted, or is the marker of a transaction. This is the next record."
+                }
+            }
             dl.tiles {
                 (tile("Partition", partition))
                 (tile("Offset", offset))
@@ -72,8 +83,8 @@ impl Page for RecordPage {
                 @if let Some(outcome) = self.record.outcome { (tile("Transaction", outcome.name())) }
             }
             nav.actions aria-label="Record" {
-                @if *offset > self.offsets.start.0 { a.button.secondary rel="prev" href=(address(offset - 1)) { "← Previous" } }
-                @if offset + 1 < self.offsets.end.0 { a.button.secondary rel="next" href=(address(offset + 1)) { "Next →" } }
+                @if let Some(previous) = self.previous { a.button.secondary rel="prev" href=(address(previous)) { "← Previous" } }
+                @if let Some(next) = self.next { a.button.secondary rel="next" href=(address(next)) { "Next →" } }
                 @if self.is_unchanged {
                     a.button.secondary href=(address(*offset) + "/value") { "Download value" }
                     @if request.may_change(Operation::Write, Resource::Topic(topic)) {
@@ -93,12 +104,9 @@ pub(super) async fn value(
     Path((topic, index, offset)): Path<Location>,
 ) -> Result<Response, HttpError> {
     let read = move |request: &PageRequest| {
-        let partition = find_partition(request, &topic, index)?;
+        let lookup = Lookup::new(request, &topic, index)?;
         Presenter::new(request, &topic).check_unchanged("download the stored value")?;
-        let value = with_record(&Quota::for_read(request)?, &partition, Offset(offset), |_, record| {
-            record.value.map(<[u8]>::to_vec)
-        })?;
-        value.ok_or_else(|| HttpError::not_found("value at this offset"))
+        lookup.content(offset)?.value.ok_or_else(|| HttpError::not_found("value at this offset"))
     };
     // Sent as a download, because a browser might execute a value that contains HTML.
     let headers = [(CONTENT_TYPE, "application/octet-stream"), (CONTENT_DISPOSITION, "attachment; filename=\"value\"")];

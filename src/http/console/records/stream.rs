@@ -1,72 +1,65 @@
-//! Sends a response while its search runs.
-//!
-//! Invariants:
-//! * a search runs on its own thread, which yields to the broker's threads;
-//! * it ends when its viewer's right to read does.
+//! The body of a response that is sent while its search runs.
 
-use super::permit::Permit;
-use super::running_page::unbuffered;
-use super::search::{Disconnected, Search, SearchEvent};
-use super::searches::SearchSlot;
+use super::search::Halted;
 use crate::error::HttpError;
-use crate::system::lower_thread_priority;
 use axum::body::{Body, Bytes};
-use axum::http::StatusCode;
-use axum::response::Response;
-use futures_util::stream::poll_fn;
+use futures_util::StreamExt;
+use futures_util::stream::{iter, poll_fn};
 use std::io;
 use tokio::sync::mpsc;
 
 /// Chunks of a response that are buffered for a slow browser.
 const CHUNKS_MAX: usize = 16;
 
-/// A search whose response has not begun.
-pub(super) struct Stream {
-    pub(super) slot: SearchSlot,
-    pub(super) permit: Permit,
-    pub(super) search: Search,
-    pub(super) content_type: &'static str,
-    /// The text before the first event.
-    pub(super) start: String,
+type Chunk = Result<Bytes, HttpError>;
+
+/// The end of a body to which a search writes.
+pub(super) struct BodySender(mpsc::Sender<Chunk>);
+
+/// The end from which the response reads.
+pub(super) struct BodyReceiver(mpsc::Receiver<Chunk>);
+
+pub(super) fn channel() -> (BodySender, BodyReceiver) {
+    let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
+    (BodySender(sender), BodyReceiver(receiver))
 }
 
-impl Stream {
-    /// Starts the search. `render` returns the text for each event; an error breaks off the response, so that the client sees a failure.
-    pub(super) fn respond(
-        self,
-        mut render: impl FnMut(&SearchEvent) -> io::Result<String> + Send + 'static,
-    ) -> Result<Response, HttpError> {
-        let Stream { slot, permit, search, content_type, start } = self;
-        let (sender, mut chunks) = mpsc::channel::<io::Result<Bytes>>(CHUNKS_MAX);
-        sender.try_send(Ok(start.into())).expect("the channel is still empty");
-        spawn_search(slot, permit, search, move |event| match render(&event) {
-            Ok(text) if text.is_empty() && !sender.is_closed() => Ok(()),
-            Ok(text) => sender.blocking_send(Ok(text.into())).map_err(|_| Disconnected),
-            Err(error) => sender.blocking_send(Err(error)).map_or(Err(Disconnected), |()| Err(Disconnected)),
-        })?;
-        Ok(unbuffered(content_type, Body::from_stream(poll_fn(move |context| chunks.poll_recv(context)))))
+impl BodySender {
+    /// Blocks while the browser is behind. Fails if it has closed the connection, also for an empty text.
+    pub(super) fn send(&self, text: String) -> Result<(), Halted> {
+        if text.is_empty() && !self.0.is_closed() {
+            return Ok(());
+        }
+        self.0.blocking_send(Ok(text.into())).map_err(|_| Halted)
+    }
+
+    /// Breaks off the response, so that the client sees a failure.
+    pub(super) fn fail(&self, error: HttpError) -> Halted {
+        // If the browser has disconnected, nobody needs the error.
+        let _ = self.0.blocking_send(Err(error));
+        Halted
     }
 }
 
-/// Runs a search on its own thread, and calls `send` with each event. `send` is dropped after the slot is free.
-pub(super) fn spawn_search(
-    slot: SearchSlot,
-    mut permit: Permit,
-    search: Search,
-    mut send: impl FnMut(SearchEvent) -> Result<(), Disconnected> + Send + 'static,
-) -> Result<(), HttpError> {
-    let work = move || {
-        lower_thread_priority();
-        let mut emit = |event: SearchEvent| match permit.check() {
-            Ok(()) => send(event),
-            Err(cause) => send(SearchEvent::Refused(cause)).and(Err(Disconnected)),
-        };
-        // If the browser has disconnected, nobody needs the result.
-        let _ = search.run(slot.stop.clone(), &mut emit);
-        // Before the response ends, so that the viewer's next search finds the slot free.
-        drop(slot);
-    };
-    std::thread::Builder::new().name("search".into()).spawn(work).map(drop).map_err(|error| {
-        HttpError::new(StatusCode::SERVICE_UNAVAILABLE, format!("Could not start the search: {error}."))
-    })
+impl Drop for BodySender {
+    /// A body that simply ended would look complete.
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.fail(HttpError::conflict("The search has failed. See the broker's log."));
+        }
+    }
+}
+
+impl BodyReceiver {
+    /// The body, with a text before the first chunk.
+    pub(super) fn after(mut self, start: impl Into<Bytes>) -> Body {
+        let chunks = iter([Ok(start.into())]).chain(poll_fn(move |context| self.0.poll_recv(context)));
+        Body::from_stream(chunks.map(|chunk| chunk.map_err(|error| io::Error::other(error.message))))
+    }
+
+    /// Waits for the first chunk, so that a failure before it gets a status and a message.
+    pub(super) async fn begun(mut self) -> Result<Body, HttpError> {
+        let first = self.0.recv().await.transpose()?;
+        Ok(self.after(first.unwrap_or_default()))
+    }
 }
