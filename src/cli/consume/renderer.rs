@@ -168,7 +168,10 @@ impl Renderer {
         {
             self.schemas = Schemas::Decode(Box::new(registry));
         }
-        let Schemas::Decode(registry) = &self.schemas else { return Ok(None) };
+        let Schemas::Decode(registry) = &self.schemas else {
+            self.note_missing_registry(part, field.unwrap_or_default());
+            return Ok(None);
+        };
         match registry.decode_tagged(&tagged, Some(part.subject(shown.topic))) {
             Ok(decoded) => Ok(Some(decoded)),
             Err(error @ schema::Error::Unavailable { .. }) => Err(error.into()),
@@ -181,6 +184,14 @@ impl Renderer {
                 }
                 Ok(None)
             }
+        }
+    }
+
+    /// Without a registry, a condition on fields would find none in a value with a schema. A large number only looks like such a value.
+    fn note_missing_registry(&mut self, part: Part, bytes: &[u8]) {
+        let is_encoded = part == Part::Value && schema_id(bytes).is_some() && guess(bytes).is_none();
+        if is_encoded && !matches!(self.schemas, Schemas::Keep) && self.filters.iter().any(Filter::reads_fields) {
+            self.undecoded = Some(Cause::NotDecoded("it has a schema; add --registry URL, or --raw to skip it".into()));
         }
     }
 

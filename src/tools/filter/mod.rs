@@ -108,6 +108,11 @@ impl Filter {
         self.condition.terms().iter().any(|term| matches!(term.subject, Subject::Value | Subject::Path { .. }))
     }
 
+    /// Whether the result depends on the fields of the value, and not only on its text.
+    pub fn reads_fields(&self) -> bool {
+        self.condition.terms().iter().any(|term| matches!(term.subject, Subject::Path { .. }))
+    }
+
     /// A measure for the memory of its regular expressions, and for the time to compile them.
     pub fn weight(&self) -> usize {
         self.condition.terms().into_iter().map(Term::weight).sum()

@@ -1,7 +1,8 @@
 //! `consume`, `topic copy` and `redrive` are complete, or say what is missing.
 
 use crate::support::broker::Broker;
-use crate::support::console::{start, topic_with};
+use crate::support::console::{record, start, topic_with};
+use crate::support::orders::in_confluent_format;
 use crate::support::programs::shell::Shell;
 use crate::support::programs::tasks::QUICK_GROUPS;
 use crate::support::transactions::abort_commit_and_begin;
@@ -32,6 +33,18 @@ fn consume_fails_at_an_open_transaction_only_if_it_hides_records_of_others() {
     shell.output("echo later | klamm produce t");
     expect(1);
     assert_eq!(shell.output("klamm consume t -e -n 1 2>&1; klamm consume t --until 5"), "committed\ncommitted\n");
+}
+
+#[test]
+fn a_condition_on_the_fields_of_a_value_with_a_schema_fails_without_a_registry() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    let encoded = in_confluent_format(7, br#"{"total": 5}"#);
+    topic_with(&broker, "t", vec![record("k", encoded, &[]), record("k", 1_799_447_865_000_i64.to_be_bytes(), &[])]);
+    shell.fails("klamm consume t -e --where total=5", 1, "t-0 at offset 0: a record could not be decoded");
+    assert_eq!(shell.output("klamm consume t -e --where total=5 --raw 2>/dev/null"), "");
+    assert_eq!(shell.output("klamm consume t -e --where total=5 --from 1 2>/dev/null"), "");
+    assert_eq!(shell.output("klamm consume t -e --where value~total -f '%o\\n' 2>/dev/null"), "0\n");
 }
 
 #[test]
