@@ -18,6 +18,10 @@ fn cargo_accepts_the_files_that_the_build_stage_copies() {
     let steps = dockerfile.lines().take_while(|step| !step.starts_with("RUN cargo"));
     for step in steps.filter_map(|step| step.strip_prefix("COPY ")) {
         let (from, to) = step.rsplit_once(' ').unwrap();
+        // Like Docker, it creates a target that ends in a slash.
+        if to.ends_with('/') {
+            std::fs::create_dir_all(stage.path().join(to)).unwrap();
+        }
         let mut copy = Command::new("cp");
         assert!(
             copy.current_dir(source)
