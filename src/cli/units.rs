@@ -34,6 +34,7 @@ mod tests {
             ("max.compaction.lag.ms=forever", "9223372036854775807"),
             ("log.retention.hours=2d", "48"),
             ("log.retention.bytes=unlimited", "-1"),
+            ("retention.bytes=No limit", "-1"),
             ("segment.bytes=1GiB", "1073741824"),
             ("max.message.bytes=1.5 MB", "1500000"),
             ("consumer_byte_rate=10MB/s", "10000000"),

@@ -87,7 +87,7 @@ pub fn to_number(name: &str, value: &str) -> Option<String> {
     let name = name.trim();
     let value = value.trim();
     let unit = Unit::for_setting(name).filter(|_| value.parse::<f64>().ok().is_none_or(f64::is_infinite))?;
-    if ["forever", "unlimited", "infinite"].contains(&value.to_ascii_lowercase().as_str()) {
+    if ["forever", "unlimited", "infinite", "no limit"].contains(&value.to_ascii_lowercase().as_str()) {
         return unlimited(name).map(|number| number.to_string());
     }
     if unit.ambiguity(value).is_some() {

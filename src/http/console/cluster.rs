@@ -195,6 +195,8 @@ impl Cluster {
                 td.number { (node.metadata_lag.map_or("–".into(), count)) }
                 @for number in [node.data_bytes, node.free_bytes] { td.number { (size(number)) } }
                 td.name { @match restart_obstacle {
+                    // The question is whether it may stop.
+                    _ if node.state == "down" => "–",
                     None => (badge(Tone::Good, "yes")),
                     Some(obstacle) => { (badge(Tone::Warning, "no")) small { (obstacle) } }
                 } }

@@ -298,7 +298,7 @@ function restoreDrafts() {
 /** A running search sends a line of progress every two seconds. Chromium reports no broken connection, so silence is the only sign. */
 const SILENCE_MS = 6000;
 const RESUME_PAUSE_MS = 1000;
-const LIVE_ROWS_MAX = 2000;
+const LIVE_RECORDS_MAX = 1000;
 
 const halted = Object.assign(element("p", "halted", ""), { role: "alert" });
 
@@ -306,6 +306,20 @@ const halted = Object.assign(element("p", "halted", ""), { role: "alert" });
 function showHalted(results, text) {
   if (halted.textContent !== text) halted.textContent = text;
   if (!halted.isConnected) results.append(halted);
+}
+
+/**
+ * Ends a live page that the script continues, as the broker ends one that is full.
+ * @param {Element} list
+ */
+function stopIfFull(list) {
+  const [count, end] = [list.querySelectorAll(".record").length, list.querySelector(".end[data-next]")];
+  if (!end || count < LIVE_RECORDS_MAX) return;
+  const text = `Stopped: this page no longer updates. It has ${count.toLocaleString("en")} records. `;
+  const notice = Object.assign(element("p", "halted", text), { role: "alert" });
+  notice.append(Object.assign(element("a", "", "Continue"), { href: end.getAttribute("data-next") }));
+  end.removeAttribute("data-next");
+  end.firstElementChild?.replaceChildren(notice);
 }
 
 /**
@@ -323,7 +337,7 @@ async function resume(results, list) {
     halted.remove();
     for (const row of list.querySelectorAll(".progress, .passing, .end")) row.remove();
     list.append(...fresh.children);
-    while (list.childElementCount > LIVE_ROWS_MAX) list.firstElementChild?.remove();
+    stopIfFull(list);
   } else {
     list.querySelector(".halted")?.remove();
     showHalted(results, "This page no longer updates. It tries to resume where it stopped.");

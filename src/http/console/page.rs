@@ -110,7 +110,7 @@ pub(super) fn whole(request: &PageRequest, head: &Head, content: &Html) -> Html 
     frame.render(head, &content)
 }
 
-fn errors(request: &PageRequest) -> Vec<String> {
+pub(super) fn errors(request: &PageRequest) -> Vec<String> {
     let mut errors: Vec<String> = request.failed_brokers.lock().values().map(|error| error.message.clone()).collect();
     errors.dedup();
     errors

@@ -5,7 +5,7 @@ use super::{all, share_group};
 use crate::console::brokers;
 use crate::console::html::layout::{Head, Section, empty, live, name_filter};
 use crate::console::html::table::{Sort, paged};
-use crate::console::page::Page;
+use crate::console::page::{Page, errors};
 use crate::console::reports::{Query, Reports};
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
@@ -47,7 +47,8 @@ impl Page for Groups {
     fn render(&self, request: &PageRequest) -> Html {
         let (rows, links) = paged(&request.address, &self.groups);
         let hint = html! {
-            @if request.viewer.is_limited() { "There are no groups that your ACLs let you describe." }
+            @if !errors(request).is_empty() { "No group could be found." }
+            @else if request.viewer.is_limited() { "There are no groups that your ACLs let you describe." }
             @else { "There are no groups yet. Start a consumer with a group.id, and its group appears here." }
         };
         html! {

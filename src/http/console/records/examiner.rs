@@ -36,7 +36,10 @@ impl Examiner {
     pub(super) fn examine(&mut self, record: &scan::Record<'_>) -> Examined<Record> {
         let mut missing_fields = std::mem::take(&mut self.missing_fields);
         let examined = self.presenter.present(record.stored, |shown| {
-            missing_fields.add_parsed(&shown.searched, shown.json);
+            // A hint about the fields of a value that was not decoded would be a guess.
+            if shown.undecoded[Part::Value as usize].is_none() {
+                missing_fields.add_parsed(&shown.searched, shown.json);
+            }
             self.examine_shown(record, shown)
         });
         self.missing_fields = missing_fields;

@@ -35,7 +35,7 @@ pub(super) fn gap_error(request: &PageRequest, gap: &Gap) -> HttpError {
         Cause::NotDecoded(_) | Cause::TooExpensive(_) => {
             (StatusCode::CONFLICT, "could not be checked", cause.to_string())
         }
-        Cause::Deleted => (StatusCode::CONFLICT, "could not be read", cause.to_string()),
+        Cause::Deleted | Cause::Compacted => (StatusCode::CONFLICT, "could not be read", cause.to_string()),
     };
     HttpError::new(status, sentence(partition, state, offsets, &reason))
 }

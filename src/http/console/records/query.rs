@@ -123,7 +123,7 @@ impl Query {
                 address = address.with(name, &time);
             }
         }
-        address.with("cursor", "").with("count", "").with("brief", "")
+        address.with("cursor", "").with("shown", "").with("count", "").with("brief", "")
     }
 
     /// The search for one page of records.

@@ -60,7 +60,13 @@ impl Results {
 
     /// Where to continue, if records are left. A count has passed records that its page does not show.
     fn next(&self, verdict: &Verdict) -> Option<Address> {
-        verdict.more().filter(|_| !self.query.counts_all).map(|cursor| self.continued_at(cursor))
+        let next = self.continued_at(verdict.more().filter(|_| !self.query.counts_all)?);
+        Some(next.with("shown", &self.shown_so_far().to_string()))
+    }
+
+    /// The matches on this page and on those before it.
+    fn shown_so_far(&self) -> usize {
+        self.request.param("shown").parse().unwrap_or(0_usize).saturating_add(self.matches)
     }
 
     fn sentences(&self, gaps: &[Gap]) -> Vec<String> {
@@ -112,9 +118,10 @@ impl Results {
             Verdict::Complete if is_cut => format!("{shown} of {all} matches shown."),
             Verdict::Complete if self.matches == 0 && is_first => "No records found.".into(),
             Verdict::Complete if self.matches > 1 && is_first => format!("All {all} matches shown."),
-            Verdict::Complete => format!("{shown} shown. There are no more."),
+            Verdict::Complete if is_first => format!("{shown} shown. There are no more."),
+            Verdict::Complete => format!("{} shown in all. There are no more.", count(self.shown_so_far())),
             Verdict::More(_) if is_cut => format!("{shown} of at least {all} matches shown."),
-            Verdict::More(_) => format!("{shown} shown so far."),
+            Verdict::More(_) => format!("{} shown so far.", count(self.shown_so_far())),
             Verdict::Incomplete(..) if is_cut => {
                 format!("This count is incomplete: {shown} of at least {all} matches shown.")
             }

@@ -27,6 +27,8 @@ fn a_later_page_downloads_and_copies_what_the_first_one_selected() {
     let first = console.get("/topics/t/messages?from=time&at=2020-09-13T16:05&until=16:10&limit=2").1;
     let second = console.get(&link(&first, "Show more records")).1;
     assert!(second.contains(">0:7<") && !second.contains(">0:6<"), "{second}");
+    assert!(second.contains("4 shown so far."), "{second}");
+    assert!(console.get(&link(&second, "Show more records")).1.contains("5 shown in all."));
     let selected = ["5", "6", "7", "8", "9"];
     assert_eq!(downloaded(&console, &link(&second, "JSON lines"), "payload"), selected);
     let (_, progress) = console.submit(&Form::find(&second, "copy"), "to=u&most=100");
