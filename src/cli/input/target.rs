@@ -44,7 +44,8 @@ impl From<Objection> for Failure {
                 keep_records(topic)
             }
             Objection::UnplacedTombstone(_) => {
-                "to choose its place, use --partitioner, or `klamm produce --partition`".to_owned()
+                "find the key with `klamm consume --where key=KEY`, and send it with `klamm produce --partition`"
+                    .to_owned()
             }
         };
         usage(format!("{objection}; {remedy}. To write anyway, add --force"))

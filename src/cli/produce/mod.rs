@@ -57,7 +57,7 @@ continues, and exits with 1 if it has rejected any. Each line of that file is a 
 number of the line or row, the reason, and the text.
 
 Without --force, the command refuses to write: a key or value without a schema ID, if the topic has an
-Avro or Protobuf subject for it; a tombstone in a compacted topic whose keys fit no partitioner; a
+Avro or Protobuf subject for it; a tombstone in a compacted topic that may have its key elsewhere; a
 record that expires before --deliver-at; and any record to _schemas. If the registry fails, it warns.
 
 After a temporary error, such as a missing leader, the command retries a write for up to five minutes

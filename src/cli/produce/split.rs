@@ -148,8 +148,11 @@ impl Splitter {
 
 const CUT_OFF: &str = "the array does not end, so the input is cut off, or a bracket or quote is missing";
 
+/// Tabs, line ends, page breaks, the end mark of DOS, and the escape that begins a colour.
+const CONTROLS_OF_TEXT: &[u8] = b"\t\r\x0c\x1a\x1b";
+
 /// Whether the bytes are text, as opposed to binary data, and have a carriage return before further text.
 fn has_bare_returns(bytes: &[u8]) -> bool {
     memchr::memchr(b'\r', bytes.trim_ascii_end()).is_some()
-        && !bytes.iter().any(|byte| byte.is_ascii_control() && !b"\t\r".contains(byte))
+        && !bytes.iter().any(|byte| byte.is_ascii_control() && !CONTROLS_OF_TEXT.contains(byte))
 }

@@ -19,7 +19,7 @@ pub(super) enum TableError {
     OpenQuote(u64),
     #[error("the first row has no clear separator: remove any title above the header, or add --separator")]
     Separator,
-    #[error("the first row may be a title or the header: remove it, or else the empty line below it")]
+    #[error("the first row may be a title or the header: remove a title, or the blanks after a header's separators")]
     AmbiguousHeader,
     #[error("the header has the column '{0}' twice: rename one")]
     Duplicate(String),

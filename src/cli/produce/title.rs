@@ -52,7 +52,7 @@ pub(super) fn read_start(
 ) -> Result<Start, TableError> {
     let mut ahead = Lookahead { separator: chosen, ..Lookahead::default() };
     // A clean table is not read further than its first record, because its next row may take long to arrive.
-    while ahead.lines.len() < LINES_MAX && !ahead.begins_cleanly() && ahead.read_line(source)? {}
+    while ahead.needs_line() && ahead.read_line(source)? {}
     let at = (1..ahead.lines.len()).find(|at| !ahead.begins_cleanly() && ahead.is_header(*at, columns)).unwrap_or(0);
     let Some(header) = ahead.lines.get(at) else {
         return Ok(Start { bytes: Vec::new(), separator: ahead.separator, rows_above: ahead.rows, has_title: false });
@@ -115,14 +115,25 @@ impl Lookahead {
         names.len() > 1 && filled(&names) == names.len() && cells(self.text(1), separator).len() == names.len()
     }
 
-    /// Whether a first line that fits the table looks like a title, such as `Orders, March` above an empty line and `id,name`.
-    fn may_begin_with_sentence(&self) -> bool {
-        let Some(Ok(Some(separator))) = self.begins_cleanly().then(|| self.separator_of(0)) else { return false };
+    fn needs_line(&self) -> bool {
+        let is_undecided = !self.begins_cleanly() || (self.lines.len() == 2 && self.separator_below_prose().is_some());
+        self.lines.len() < LINES_MAX && is_undecided
+    }
+
+    /// The separator, if a first line that fits the table looks like a sentence and the second like names: `Orders, March` and `id,name`.
+    fn separator_below_prose(&self) -> Option<u8> {
+        let separator = self.begins_cleanly().then(|| self.separator_of(0))?.ok()??;
         let second = cells(self.text(1), separator);
-        self.lines[1].follows_blank_line
-            && is_like_prose(&cells(self.text(0), separator))
-            && !is_like_prose(&second)
-            && !second.iter().any(|cell| is_empty(cell) || is_number(cell))
+        let has_names = !is_like_prose(&second) && !second.iter().any(|cell| is_empty(cell) || is_number(cell));
+        (has_names && is_like_prose(&cells(self.text(0), separator))).then_some(separator)
+    }
+
+    /// Whether such a second line also stands out, by an empty line above it or by numbers below it.
+    fn may_begin_with_sentence(&self) -> bool {
+        self.separator_below_prose().is_some_and(|separator| {
+            let has_numbers = |at| cells(self.text(at), separator).into_iter().any(is_number);
+            self.lines[1].follows_blank_line || (2..self.lines.len()).any(has_numbers)
+        })
     }
 
     /// Whether this line is the header, and those above it are a title.

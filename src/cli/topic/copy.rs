@@ -14,7 +14,7 @@ use crate::output::gaps;
 use crate::output::progress::Progress;
 use crate::record::{Compression, Partitioner};
 use crate::settings::{ResourceType, Setting, settings_of};
-use crate::tools::scan::{self, Cursor, Examined, Flow, Gap, Limits, Scan, Selection, Source, Visitor, Wait};
+use crate::tools::scan::{self, Cause, Cursor, Examined, Flow, Gap, Limits, Scan, Selection, Source, Visitor, Wait};
 use crate::tools::write::{self, Place, Target, Writer};
 use crate::types::TimestampMs;
 use crate::types::text::plural;
@@ -28,7 +28,8 @@ use std::process::ExitCode;
     after_help = "The command copies the records that exist when it starts, with their keys, headers and timestamps. By
 default, it skips aborted records, and waits for open transactions for up to request.timeout.ms. If one is
 still open then, it copies that partition only up to the transaction, names the rest, and exits with 1. At
-a damaged record batch, it stops with exit code 1.
+a damaged record batch, it stops with exit code 1. Records that are written meanwhile are left out, even
+if their transaction began earlier, so stop the producers if the copy must have whole transactions.
 
 If the target already has keys, the command places records with the partitioner that fits them. Otherwise
 records keep their partitions if both topics have equally many, or else the command finds the partitioner
@@ -123,6 +124,7 @@ pub async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCod
     }
     // It waits until all brokers have the new topic.
     let producer = Producer::new(cluster, to).await?.on_wait(report_retries);
+    let options = write::Options { is_new: prepared == Prepared::Created, ..options };
     let mut target = Target::look_up(&cluster.admin(), to, TimestampMs(now()), options).await?;
     if let Some(oldest) = oldest_timestamp(cluster, scan.cursor()).await
         && let Err(objection) = target.check_timestamp(oldest)
@@ -210,6 +212,9 @@ async fn copy(cluster: &Cluster, scan: &mut Scan, writer: Writer) -> Result<Exit
     let verdict = verdict?;
     flushed?;
     gaps::report(verdict.gaps().iter().filter(|gap| !offline.contains(&gap.partition)), "not copied");
+    if verdict.gaps().iter().any(|gap| matches!(gap.cause, Cause::OpenTransaction { .. })) {
+        eprintln!("klamm: to wait longer, copy again into an empty topic, with -X request.timeout.ms=MILLISECONDS");
+    }
     Ok(if verdict == scan::Verdict::Complete { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
 }
 

@@ -12,8 +12,11 @@ pub(super) enum Fit {
     Empty,
     /// These partitioners explain the keys equally well. There is at least one.
     Known(Vec<Partitioner>),
-    /// No partitioner explains them.
-    Unknown,
+    /// No partitioner explains them, as after added partitions or with several writers.
+    Unknown {
+        /// The one that clearly explains the most, or else the default.
+        closest: Partitioner,
+    },
     /// The user may not read the topic.
     Denied,
     /// No keys could be read, for this reason.
@@ -56,13 +59,19 @@ impl Placement {
 
     /// The placement for copies that cannot keep their partitions.
     pub(super) fn for_copies(target: &Fit, source: &Fit) -> (Placement, Option<Note>) {
-        let of_source = if let Fit::Known(all) = source { all[0] } else { Partitioner::default() };
+        let of_source = match source {
+            Fit::Known(all) => all[0],
+            Fit::Unknown { closest } => *closest,
+            Fit::Empty | Fit::Denied | Fit::Unreadable(_) => Partitioner::default(),
+        };
         if *target != Fit::Empty {
             return Placement::for_target(target, target.common_with(source).unwrap_or(of_source));
         }
         let (reason, is_doubtful) = match source {
             Fit::Known(all) if all.len() == 1 => ("which fits the original", false),
-            Fit::Unknown => ("but no known one fits the original, so its producers may choose other partitions", true),
+            Fit::Unknown { .. } => {
+                ("but no known one fits the original, so its producers may choose other partitions", true)
+            }
             Fit::Known(_) | Fit::Empty | Fit::Denied | Fit::Unreadable(_) => {
                 ("but the original does not show which one its producers use", true)
             }
@@ -80,7 +89,10 @@ impl Placement {
             }
             // A user who may only write can never find out more, so this stops no tombstone.
             Fit::Denied => (preferred, "which is assumed, because you may not read the topic's keys".to_owned(), None),
-            Fit::Unknown => (preferred, format!("but {NO_FIT}"), Some(NO_FIT.to_owned())),
+            Fit::Unknown { closest } if *closest != Partitioner::default() => {
+                (*closest, format!("which is the closest, but {NO_FIT}"), Some(NO_FIT.to_owned()))
+            }
+            Fit::Unknown { .. } => (preferred, format!("but {NO_FIT}"), Some(NO_FIT.to_owned())),
             Fit::Unreadable(cause) => {
                 let doubt = format!("the topic's keys could not be read ({cause})");
                 (preferred, format!("which is assumed, because {doubt}"), Some(doubt))

@@ -7,8 +7,7 @@ use crate::client::admin::{Admin, BatchRead};
 use crate::client::{Error, Isolation, Partition};
 use crate::record::Partitioner;
 use crate::wire::ErrorCode;
-use std::collections::HashSet;
-use std::hash::{BuildHasher, RandomState};
+use std::collections::{BTreeSet, HashMap};
 use std::ops::{ControlFlow, Range};
 use std::time::{Duration, Instant};
 
@@ -21,13 +20,19 @@ const FETCH_BYTES: i32 = 256 << 10;
 const PATIENCE: Duration = Duration::from_secs(5);
 /// A few keys may come from another client.
 const FIT_PERCENT_MIN: usize = 90;
+/// If none fits, another partitioner replaces the default only if it explains a third of the keys, and so many percent of those that the
+/// default explains. By chance, each explains about equally many.
+const CLOSER_PERCENT_MIN: usize = 150;
+
+/// The partitions in which each sampled key was found.
+pub(super) type KeyPlaces = HashMap<Vec<u8>, BTreeSet<i32>>;
 
 /// Samples the partitions that have records and can be read.
-pub(super) async fn fit_of(admin: &Admin, topic: &str) -> Fit {
+pub(super) async fn sample_keys(admin: &Admin, topic: &str) -> (Fit, KeyPlaces) {
     let admin = Admin::new(admin.router().with_timeout(PATIENCE));
     let mut leaders = match admin.router().leaders(&[topic]).await {
         Ok(leaders) => leaders,
-        Err(error) => return Fit::Unreadable(error.to_string()),
+        Err(error) => return (Fit::Unreadable(error.to_string()), KeyPlaces::new()),
     };
     let mut sample = KeySample::new(leaders.len());
     let offline = leaders.extract_if(|_, leader| *leader < 0).map(|((_, index), _)| index).min();
@@ -39,7 +44,9 @@ pub(super) async fn fit_of(admin: &Admin, topic: &str) -> Fit {
     for (partition, range) in filled.iter().step_by(filled.len().div_ceil(SAMPLED_PARTITIONS_MAX).max(1)) {
         let latest = range.start.max(range.end - SAMPLED_OFFSETS)..range.end;
         match sample.read(&admin, partition, latest).await {
-            Err(error) if error.error_code() == Some(ErrorCode::TopicAuthorizationFailed) => return Fit::Denied,
+            Err(error) if error.error_code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+                return (Fit::Denied, KeyPlaces::new());
+            }
             read => failure = failure.or(read.err()),
         }
         if since.elapsed() > PATIENCE {
@@ -47,24 +54,20 @@ pub(super) async fn fit_of(admin: &Admin, topic: &str) -> Fit {
         }
     }
     match (sample.fit(), failure) {
-        (Fit::Empty, Some(error)) => Fit::Unreadable(error.to_string()),
-        (fit, _) => fit,
+        (Fit::Empty, Some(error)) => (Fit::Unreadable(error.to_string()), sample.places),
+        (fit, _) => (fit, sample.places),
     }
 }
 
-/// Counts the keys that each partitioner explains.
+/// The keys that were read so far.
 struct KeySample {
     partitions: usize,
-    /// The hash of each key with its partition. A key counts once, because one frequent key fits a wrong partitioner by chance.
-    seen: HashSet<u64>,
-    hasher: RandomState,
-    hits: [(Partitioner, usize); 3],
+    places: KeyPlaces,
 }
 
 impl KeySample {
     fn new(partitions: usize) -> KeySample {
-        let hits = Partitioner::ALL.map(|partitioner| (partitioner, 0));
-        KeySample { partitions, seen: HashSet::new(), hasher: RandomState::new(), hits }
+        KeySample { partitions, places: KeyPlaces::new() }
     }
 
     async fn read(&mut self, admin: &Admin, partition: &Partition, mut offsets: Range<i64>) -> Result<(), Error> {
@@ -88,23 +91,27 @@ impl KeySample {
     /// Clients disagree about empty keys, so those do not count.
     fn add(&mut self, partition: i32, key: Option<&[u8]>) {
         let Some(key) = key.filter(|key| !key.is_empty()) else { return };
-        if self.seen.insert(self.hasher.hash_one((partition, key))) {
-            for (partitioner, hits) in &mut self.hits {
-                *hits += usize::from(partitioner.partition_of(key, self.partitions).0 == partition);
-            }
-        }
+        self.places.entry(key.to_vec()).or_default().insert(partition);
     }
 
+    /// A key counts once for each of its partitions, because one frequent key fits a wrong partitioner by chance.
     fn fit(&self) -> Fit {
-        let most = self.hits.iter().map(|(_, hits)| *hits).max().unwrap_or(0);
-        if self.seen.is_empty() {
+        let hits = |partitioner: Partitioner| {
+            let explains = |(key, found): &(&Vec<u8>, &BTreeSet<i32>)| {
+                found.contains(&partitioner.partition_of(key, self.partitions).0)
+            };
+            self.places.iter().filter(explains).count()
+        };
+        let most = Partitioner::ALL.map(hits).into_iter().max().unwrap_or(0);
+        let best = Vec::from_iter(Partitioner::ALL.into_iter().filter(|partitioner| hits(*partitioner) == most));
+        if self.places.is_empty() {
             Fit::Empty
-        } else if most * 100 < self.seen.len() * FIT_PERCENT_MIN {
-            Fit::Unknown
+        } else if most * 100 >= self.places.values().map(BTreeSet::len).sum::<usize>() * FIT_PERCENT_MIN {
+            Fit::Known(best)
         } else {
-            Fit::Known(
-                self.hits.iter().filter(|(_, hits)| *hits == most).map(|(partitioner, _)| *partitioner).collect(),
-            )
+            let is_closer =
+                most * 100 >= hits(Partitioner::default()) * CLOSER_PERCENT_MIN && most * 3 >= self.places.len();
+            Fit::Unknown { closest: if is_closer { best[0] } else { Partitioner::default() } }
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::placement::{Fit, Placement};
 use super::retention::{NO_TIMESTAMP, Retention, TimestampCheck};
-use super::sample::fit_of;
+use super::sample::{KeyPlaces, sample_keys};
 use super::subjects::SubjectCheck;
 use super::{Note, Objection, OverLimit, Place, Record, SubjectLookup};
 use crate::client::Error;
@@ -26,6 +26,8 @@ pub struct Options {
     /// Whether the user may not read the target. The console must set this, because its router reaches other brokers as the inter-broker
     /// user.
     pub is_read_denied: bool,
+    /// Whether the caller has just created the target. It then has no keys, and its leaders may not answer reads yet.
+    pub is_new: bool,
     /// `None` if there is no registry, or if records without a schema need no check.
     pub subjects: Option<SubjectLookup>,
 }
@@ -39,6 +41,8 @@ pub struct Target {
     options: Options,
     /// Decided at the first record that needs it.
     placement: Option<Placement>,
+    /// Where the sample for the placement has found the target's keys.
+    sampled: KeyPlaces,
     subjects: SubjectCheck,
     timestamps: TimestampCheck,
     notes: Vec<Note>,
@@ -73,6 +77,7 @@ impl Target {
             source,
             options,
             placement: None,
+            sampled: KeyPlaces::new(),
             notes: Vec::new(),
         })
     }
@@ -135,13 +140,20 @@ impl Target {
         {
             return Ok(Some(index));
         }
-        if let (None, Some(doubt)) = (record.value, &placement.doubt)
+        let index = placement.partitioner.partition_of(key, self.topic.partitions).0;
+        if record.value.is_none()
             && self.is_compacted() == Some(true)
-            && !self.options.is_forced
+            && let Some(doubt) = placement.doubt.clone().or_else(|| self.find_elsewhere(key, index))
         {
-            return Err(Objection::UnplacedTombstone(doubt.clone()));
+            self.unless_forced(Objection::UnplacedTombstone(doubt))?;
         }
-        Ok(Some(placement.partitioner.partition_of(key, self.topic.partitions).0))
+        Ok(Some(index))
+    }
+
+    /// Says so if the sample has seen a key outside of the partition that its partitioner gives it.
+    fn find_elsewhere(&self, key: &[u8], index: i32) -> Option<String> {
+        let other = self.sampled.get(key)?.iter().find(|found| **found != index)?;
+        Some(format!("that key is in partition {other}, although the partitioner of most keys puts it in {index}"))
     }
 
     /// Checks a timestamp, as [`admit`](Target::admit) does. A copy that knows its oldest record asks this before its first write.
@@ -214,7 +226,12 @@ impl Target {
         if let Some(chosen) = self.options.partitioner.or((*partitions == 1).then(Partitioner::default)) {
             return Placement::by(chosen);
         }
-        let fit = if self.options.is_read_denied { Fit::Denied } else { fit_of(&self.admin, name).await };
+        let fit;
+        (fit, self.sampled) = match self.options {
+            Options { is_new: true, .. } => (Fit::Empty, KeyPlaces::new()),
+            Options { is_read_denied: true, .. } => (Fit::Denied, KeyPlaces::new()),
+            _ => sample_keys(&self.admin, name).await,
+        };
         let (placement, note) = match &self.source {
             None => Placement::for_new_records(&fit),
             // An empty copy of equal size keeps the partitions, whatever has placed the keys there.
@@ -222,8 +239,13 @@ impl Target {
                 (Placement::KEPT, None)
             }
             Some(source) => {
-                let source_fit = fit_of(&self.admin, &source.name).await;
-                if source.partitions == *partitions && fit.common_with(&source_fit).is_some() {
+                let (source_fit, in_source) = sample_keys(&self.admin, &source.name).await;
+                // A few keys of an earlier copy can fit a partitioner by chance.
+                let is_earlier_copy = self
+                    .sampled
+                    .iter()
+                    .all(|(key, places)| in_source.get(key).is_some_and(|there| places.is_subset(there)));
+                if source.partitions == *partitions && (is_earlier_copy || fit.common_with(&source_fit).is_some()) {
                     (Placement::KEPT, None)
                 } else {
                     Placement::for_copies(&fit, &source_fit)
@@ -231,7 +253,9 @@ impl Target {
             }
         };
         // Without compaction, the keys of many topics are only labels, which no partitioner places.
-        let is_useful = fit != Fit::Unknown || self.is_compacted() == Some(true) || self.source.is_some();
+        let is_useful = fit != Fit::Unknown { closest: Partitioner::default() }
+            || self.is_compacted() == Some(true)
+            || self.source.is_some();
         self.notes.extend(note.filter(|_| is_useful));
         placement
     }

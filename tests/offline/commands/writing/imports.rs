@@ -139,8 +139,12 @@ fn a_table_with_a_title_gives_the_same_records_as_a_clean_one() {
         shell.write("in", ambiguous);
         shell.fails("klamm produce t --csv in", 2, "column 2 has no name");
     }
-    shell.write("in", "Orders, March\n\nid,name\n1,Ann\n");
-    shell.fails("klamm produce t --csv in", 2, "may be a title or the header");
+    for title in ["Orders, March\n", "Orders, March", "Exported on Jan 9, 2027", "# exported by tool, v2"] {
+        shell.write("in", &format!("{title}\nid,name\n1,Ann\n"));
+        shell.fails("klamm produce t --csv in", 2, "may be a title or the header");
+    }
+    shell.write("in", "first, last\nAnn,Lee\nBo,Li\n");
+    assert_eq!(shell.output("klamm produce spaced --csv --key-column last in; klamm consume spaced -e -f %k"), "LeeLi");
     shell.write("in", "a,b,\n1,2,\n,,\nx,y,z\np,q,r\n");
     shell.fails("klamm produce two --csv in", 2, "row 4: column 3 has no name");
 }
@@ -155,6 +159,7 @@ fn lines_can_end_in_carriage_returns_but_binary_data_stays_whole() {
         ("d", "a\rb\n", "", "a\rb|", "line 1 has carriage returns"),
         ("e", "\x08\x01\rb", "", "\x08\x01\rb|", ""),
         ("f", "a\r\nb\r\n", "", "a|b|", ""),
+        ("g", "\x1b[1ma\r\x0cb\r", "", "\x1b[1ma|\x0cb|", "end in carriage returns"),
     ] {
         shell.write("in", input);
         let errors = shell

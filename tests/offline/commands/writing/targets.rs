@@ -53,6 +53,28 @@ fn after_added_partitions_a_tombstone_needs_a_choice() {
 }
 
 #[test]
+fn keys_follow_the_closest_partitioner_if_none_fits() {
+    let (broker, _) = start("");
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create t -p 6; seq -f k%g:v 100 | klamm produce t -K: --partitioner crc32");
+    shell.output("seq -f other%g:v 25 | klamm produce t -K: --partitioner murmur2");
+    assert!(shell.output("seq -f k%g:v 100 | klamm produce t -K: 2>&1").contains("crc32, which is the closest"));
+    assert_eq!(shell.output("klamm consume t -e -f '%k %p\n' | sort -u | wc -l").trim(), "125");
+}
+
+#[test]
+fn a_tombstone_is_refused_if_another_writer_has_put_its_key_elsewhere() {
+    let (broker, _) = start("");
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create t -p 6 cleanup.policy=compact; seq -f k%g:v 100 | klamm produce t -K:");
+    let home: i32 = shell.output("klamm consume t -e --where key=k1 -f %p").parse().unwrap();
+    let other = (home + 1) % 6;
+    shell.output(&format!("echo v | klamm produce t -k k1 -p {other}"));
+    shell.fails("echo k1: | klamm produce t -K: -Z", 2, &format!("that key is in partition {other}"));
+    shell.output("echo k2: | klamm produce t -K: -Z");
+}
+
+#[test]
 fn an_edited_record_keeps_its_partition_unless_its_key_changes() {
     let (broker, console) = start("");
     let shell = Shell::new(broker.address());
