@@ -144,7 +144,8 @@ impl<'a> Transfer<'a> {
         conflicts.truncate(SHOWN_CONFLICTS);
         conflicts.extend((more > 0).then(|| format!("and {more} more")));
         Err(refusal(&format!(
-            "the target has conflicts: {}. Delete those versions there permanently, or choose another target",
+            "the target has conflicts: {}. Choose another target. Delete those versions there permanently only if no record has \
+             them, since it would then be read with the wrong schema",
             conflicts.join("; ")
         )))
     }
