@@ -23,8 +23,8 @@ struct Consumer<'a> {
     group: &'a str,
     member: Member,
     topics: Subscription,
-    /// With patterns, the partitions that `--from` applies to. Later ones are read from their start.
-    first: Option<BTreeSet<Partition>>,
+    /// The partitions that `--from` applies to. Later ones are read from their start.
+    first: BTreeSet<Partition>,
     printer: &'a mut Printer,
     /// The offsets at which this generation has begun, where `--from` does not apply.
     starts: BTreeMap<Partition, i64>,
@@ -49,7 +49,7 @@ pub(super) async fn read(
     check_coordinator(cluster, group).await?;
     let mut consumer = Consumer {
         member: Member::new(cluster, group, &topics.topics()).await?,
-        first: topics.source().has_patterns().then(|| topics.partitions().clone()),
+        first: topics.partitions().clone(),
         cluster,
         group,
         topics,
@@ -107,7 +107,7 @@ impl Consumer<'_> {
 
     /// Joins the next generation, and prepares the scan of the assigned partitions.
     async fn join(&mut self, selection: &Selection) -> Result<Scan, Failure> {
-        if self.first.is_some() && selection.until.is_none() {
+        if self.topics.source().has_patterns() && selection.until.is_none() {
             self.refresh_topics().await?;
         }
         let partitions = self.member.join(self.cluster).await?;
@@ -119,7 +119,7 @@ impl Consumer<'_> {
         if !partitions.is_empty() {
             self.committed = self.cluster.admin().starts_of_group(self.group, &partitions).await?;
         }
-        let is_later = |partition: &&Partition| self.first.as_ref().is_some_and(|first| !first.contains(*partition));
+        let is_later = |partition: &&Partition| !self.first.contains(*partition);
         let later = partitions.iter().filter(is_later).map(|partition| (partition.clone(), 0));
         self.starts = later.chain(self.committed.clone()).collect();
         let source = Source::Partitions(partitions.into_iter().collect());
@@ -189,7 +189,9 @@ impl Visitor for Consumer<'_> {
                 gap.offsets.end, gap.offsets.start
             ),
             // Topics that match a pattern may come and go.
-            Cause::TopicReplaced if self.first.is_some() && self.printer.is_live() => self.must_rejoin = true,
+            Cause::TopicReplaced if self.topics.source().has_patterns() && self.printer.is_live() => {
+                self.must_rejoin = true
+            }
             _ => {
                 self.gaps.push(gap.clone());
                 return self.printer.gap(gap);

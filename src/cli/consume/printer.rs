@@ -87,9 +87,11 @@ impl Printer {
         self.newest.take().into_iter().flatten().rev().try_for_each(|output| self.out.write_all(&output))?;
         self.flush()?;
         self.renderer.report_missing_fields();
-        // The count can be reached without the rest of a partition. Records that were passed over would have come earlier.
+        // The count can be reached without the rest of a partition. Records that were passed over would have come earlier, and
+        // the printed ones may be those of a topic's successor.
         let has_enough = self.has_printed_count() && !self.needs_all;
-        let missed: Vec<&Gap> = gaps.iter().filter(|gap| !has_enough || gap.cause.is_final()).collect();
+        let matters = |gap: &&Gap| !has_enough || gap.cause.is_final() || gap.cause == Cause::TopicReplaced;
+        let missed: Vec<&Gap> = gaps.iter().filter(matters).collect();
         let is_named = |gap: &Gap| self.is_named_at_once(gap) || self.offline.contains(&gap.partition);
         gaps::report(missed.iter().copied().filter(|gap| !is_named(gap)), LEFT_OUT);
         let is_harmless = |gap: &&Gap| matches!(gap.cause, Cause::OpenTransaction { hides_others: false, .. });

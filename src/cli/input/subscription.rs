@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often patterns are matched against the topics of the cluster.
+/// How often a member of a group looks for new partitions, and for new topics that match.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 pub struct Subscription {
@@ -82,10 +82,10 @@ impl Subscription {
     }
 
     pub(crate) fn is_due(&self) -> bool {
-        self.source.has_patterns() && Instant::now() >= self.refresh_at
+        Instant::now() >= self.refresh_at
     }
 
-    /// Matches the patterns again, and returns whether the partitions have changed.
+    /// Looks up the topics again, and returns whether the partitions have changed.
     ///
     /// # Errors
     /// The cluster has not responded for the client's timeout.

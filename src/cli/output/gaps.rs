@@ -8,7 +8,7 @@ use crate::{Failure, printable, report_wait};
 
 /// The gaps that a report names.
 const NAMED_MAX: usize = 10;
-const TRANSACTION_HINT: &str = "See `klamm txn list`, or add -X isolation.level=read_uncommitted";
+const TRANSACTION_HINT: &str = "See `klamm txn list`";
 
 pub(crate) fn report_waiting(wait: Wait<'_>) {
     match wait {

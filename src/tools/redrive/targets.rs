@@ -38,7 +38,7 @@ impl Scanner<'_> {
                 self.targets.insert(topic.clone(), target);
             }
             let target = self.targets.get_mut(&topic).expect("the target was just looked up");
-            letter.partition = target.partition_for(letter, self.options.now).await?;
+            letter.partition = target.partition_for(letter, self.options.now, self.selection.is_forced).await?;
             if target.is_missing && self.selection.to.is_none() {
                 if source.missing.insert(topic.clone())
                     && !source
@@ -92,8 +92,14 @@ impl Target {
     }
 
     /// The partition where a record has failed, that of its key, or one with a leader.
-    async fn partition_for(&mut self, letter: &Letter, now: i64) -> Result<Option<i32>, Error> {
+    async fn partition_for(&mut self, letter: &Letter, now: i64, is_forced: bool) -> Result<Option<i32>, Error> {
         let Some(topic) = &mut self.topic else { return Ok(letter.partition) };
+        if letter.key.is_some() && topic.is_compacted().is_none() && !is_forced {
+            return Err(Error::Objection(format!(
+                "the dead letters could undo newer values if topic {} is compacted, and you lack DescribeConfigs to find that out",
+                letter.topic
+            )));
+        }
         let record = write::Record {
             key: letter.key.as_deref(),
             value: letter.value.as_deref(),

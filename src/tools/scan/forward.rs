@@ -96,6 +96,7 @@ impl<V: Visitor> Run<'_, V> {
             while let Some(piece) = self.next_piece(&mut reader).await? {
                 let Piece::Chunk(chunk) = piece else { continue };
                 let offsets = ranges.get_mut(&chunk.partition).expect("only these partitions are read");
+                let keys_before = latest.key_count();
                 self.walk(&chunk, offsets, |run, record| {
                     latest.add(record.partition, record.stored.key, record.offset);
                     run.scan.progress.keys += 1;
@@ -104,6 +105,7 @@ impl<V: Visitor> Run<'_, V> {
                     }
                     if run.is_late() { Err(Halt::Stop) } else { Ok(Walk::Continue) }
                 })?;
+                *self.keys_left.entry(chunk.partition).or_default() += latest.key_count() - keys_before;
             }
             Ok(())
         }
@@ -111,6 +113,19 @@ impl<V: Visitor> Run<'_, V> {
         self.latest = Some(latest);
         // Another scan from the same cursor would run out of time again.
         if matches!(read, Err(Halt::Stop)) && self.is_late() { Err(self.abort(None, Cause::TooManyKeys)) } else { read }
+    }
+
+    /// Records a gap for each partition that was read to its end, but lacked some of the latest records that the first pass has found.
+    pub(super) fn report_vanished_keys(&mut self) -> Step<(), V> {
+        if !self.gaps.is_empty() {
+            return Ok(());
+        }
+        for (partition, count) in std::mem::take(&mut self.keys_left) {
+            if count > 0 && self.scan.cursor.left(&partition).is_empty() {
+                self.add_gap(Gap { partition, offsets: 0..i64::MAX, cause: Cause::Compacted })?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn oldest_first(&mut self) -> Step<(), V> {

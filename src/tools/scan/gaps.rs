@@ -34,6 +34,10 @@ impl Gaps {
         self.all.last()
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
     pub(super) fn into_vec(self) -> Vec<Gap> {
         self.all
     }

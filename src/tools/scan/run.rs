@@ -19,6 +19,8 @@ pub(super) struct Run<'a, V> {
     /// For each partition with an open transaction below its end, the offsets from its first record to the high watermark.
     pub(super) unstable: BTreeMap<Partition, Range<i64>>,
     pub(super) latest: Option<LatestOffsets>,
+    /// For each partition, the keys in `latest` whose records were not examined yet.
+    pub(super) keys_left: BTreeMap<Partition, usize>,
     pub(super) topics_checked_at: Instant,
     /// When such a check last got a response.
     pub(super) topics_found_at: Instant,
@@ -57,6 +59,7 @@ impl<'a, V: Visitor> Run<'a, V> {
             stalled: BTreeSet::new(),
             unstable: BTreeMap::new(),
             latest: None,
+            keys_left: BTreeMap::new(),
             topics_checked_at: now,
             topics_found_at: now,
             leaders_checked_at: now,
@@ -88,6 +91,10 @@ impl<'a, V: Visitor> Run<'a, V> {
         }
         // If the topic was replaced since the last check, some records may be those of its successor.
         self.check_topics().await?;
+        // A backward scan examines some records twice, and finds keys above its cursor.
+        if self.scan.selection.order != Order::NewestFirst {
+            self.report_vanished_keys()?;
+        }
         let reached = self.unstable.keys().filter(|partition| !needs_newest && self.readable(partition).is_empty());
         self.report_transactions(reached.cloned().collect()).await
     }
@@ -187,8 +194,15 @@ impl<'a, V: Visitor> Run<'a, V> {
             return Err(Halt::Stop);
         }
         let Record { partition, offset, timestamp, stored, .. } = *record;
-        let is_selected = self.scan.selection.times.as_ref().is_none_or(|times| times.contains(&timestamp))
-            && self.latest.as_ref().is_none_or(|latest| latest.is_latest(partition, stored.key, offset));
+        let is_latest = self.latest.as_ref().is_none_or(|latest| latest.is_latest(partition, stored.key, offset));
+        if is_latest
+            && stored.key.is_some()
+            && let Some(left) = self.keys_left.get_mut(partition)
+        {
+            *left = left.saturating_sub(1);
+        }
+        let is_selected =
+            is_latest && self.scan.selection.times.as_ref().is_none_or(|times| times.contains(&timestamp));
         let examined =
             if is_selected { self.visitor.examine(record).map_err(Halt::Failed)? } else { Examined::NoMatch };
         let item = match examined {
@@ -237,7 +251,9 @@ impl<'a, V: Visitor> Run<'a, V> {
         let cursor = &self.scan.cursor;
         let partition = partition.or_else(|| cursor.unfinished().next()).or_else(|| cursor.spans.keys().next());
         let partition = partition.cloned().unwrap_or_default();
-        let gap = Gap { offsets: cursor.left(&partition), partition, cause };
+        // It is unknown since when the records have been those of the successor.
+        let offsets = if cause == Cause::TopicReplaced { 0..i64::MAX } else { cursor.left(&partition) };
+        let gap = Gap { partition, offsets, cause };
         match self.gaps.add(gap).map(|gap| self.visitor.gap(gap)) {
             Some(Err(error)) => Halt::Failed(error),
             Some(Ok(_)) | None => Halt::Stop,

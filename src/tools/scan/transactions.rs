@@ -15,6 +15,8 @@ use tokio::time::sleep;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A shorter wait is normal, and is not reported.
 const QUIET_TIME: Duration = Duration::from_secs(1);
+/// The transactions that a wait names. One job can have one in each of a thousand partitions.
+const REPORTED_MAX: usize = 3;
 
 /// What lies behind an open transaction.
 struct Behind {
@@ -44,7 +46,7 @@ impl<V: Visitor> Run<'_, V> {
                 return Ok(());
             }
             if since.elapsed() >= QUIET_TIME && !std::mem::replace(&mut is_reported, true) {
-                for (partition, unstable) in &self.unstable {
+                for (partition, unstable) in self.unstable.iter().take(REPORTED_MAX) {
                     self.visitor.waits(Wait::OpenTransaction(partition, unstable.start));
                 }
             }

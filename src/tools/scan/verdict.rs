@@ -47,6 +47,9 @@ pub enum Cause {
     Damage(client::DamagedBatch),
     #[error("the records were deleted before they were read")]
     Deleted,
+    /// The latest record of a key was gone in the second pass, because a record behind the end has replaced it.
+    #[error("keys were updated during the read, and compaction has removed their earlier records")]
+    Compacted,
     /// The answer needs the content of a record, which does not match its schema or has an unknown one.
     #[error("a record could not be decoded: {0}")]
     NotDecoded(String),
@@ -96,7 +99,10 @@ impl Verdict {
 impl Cause {
     /// Whether another attempt would fail in the same way, so that the scan continues behind the gap.
     pub fn is_final(&self) -> bool {
-        matches!(self, Cause::Damage(_) | Cause::Deleted | Cause::NotDecoded(_) | Cause::TooExpensive(_))
+        matches!(
+            self,
+            Cause::Damage(_) | Cause::Deleted | Cause::Compacted | Cause::NotDecoded(_) | Cause::TooExpensive(_)
+        )
     }
 
     /// Whether it concerns all partitions. The scan then reports one gap, and the rest lies behind its cursor.

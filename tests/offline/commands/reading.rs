@@ -94,6 +94,62 @@ fn a_live_read_follows_new_partitions_and_ends_with_its_topic() {
 }
 
 #[test]
+fn a_member_of_a_group_reads_a_new_partition_from_its_start() {
+    let broker = Broker::start_ours(&[QUICK_GROUPS]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create t -p 1; echo first | klamm produce t");
+    let reading = shell.start("klamm consume t -g g --from -1");
+    assert_eq!(reading.next_line(), "first");
+    shell.output("klamm topic add-partitions t -p 2; seq 2 | klamm produce t -p 1");
+    assert_eq!([reading.next_line(), reading.next_line()], ["1", "2"]);
+}
+
+#[test]
+fn a_read_of_the_latest_records_fails_if_compaction_takes_one_of_them() {
+    let broker = Broker::start_ours(&["log.cleaner.backoff.ms=20"]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create t -p 1 cleanup.policy=compact segment.ms=50 min.cleanable.dirty.ratio=0");
+    // The command blocks on its output long before it has fetched the last key again.
+    shell.output("seq -f %g:$(printf %010000d 0) 2000 | klamm produce t -K:");
+    let blocked = "{ read -r; echo begun; read -r <&3; cat >/dev/null; cat errors; }";
+    let mut reading =
+        shell.start(&format!("exec 3<&0; {{ klamm consume t --latest-per-key; echo $? >&2; }} 2>errors | {blocked}"));
+    assert_eq!(reading.next_line(), "begun");
+    wait_until("compaction has removed the first record of the last key", || {
+        shell.output("echo 2000:new | klamm produce t -K:; klamm consume t --from 1999 -n 1") == "new\n"
+    });
+    reading.close_input();
+    assert!(reading.next_line().contains("keys were updated during the read"));
+    assert_eq!(reading.next_line(), "1");
+}
+
+#[test]
+fn a_copy_that_is_continued_keeps_the_partitions_of_keys_that_were_placed_by_hand() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output(
+        "klamm topic create t -p 3; for at in 0:eu 1:us 2:asia; do echo v | klamm produce t -p ${at%:*} -k ${at#*:}; done",
+    );
+    shell.output("klamm topic copy t copy --only 0; klamm topic copy t copy --only 1,2");
+    assert_eq!(shell.output("klamm consume copy -e -f '%p %k\n' | sort"), "0 eu\n1 us\n2 asia\n");
+}
+
+#[test]
+fn a_redrive_of_keys_is_refused_if_it_cannot_see_whether_its_target_is_compacted() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let broker = Broker::start_ours(&[authorizer, "allow.everyone.if.no.acl.found=true"]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create dlq -p 1; klamm topic create users -p 1 cleanup.policy=compact");
+    shell.output(r"printf 'ada:old\nada:new\n' | klamm produce users -K:");
+    reject(&shell, "ada:old", "users", 0);
+    shell.output(
+        "for operation in read write; do klamm acl create --user ANONYMOUS --operation $operation --topic users; done",
+    );
+    shell.fails("klamm redrive dlq -y", 2, "you lack DescribeConfigs");
+    assert_eq!(shell.output("klamm consume users --latest-per-key"), "new\n");
+}
+
+#[test]
 fn a_group_names_the_deleted_records_that_it_has_not_read() {
     let broker = Broker::start_ours(&[QUICK_GROUPS]);
     let shell = Shell::new(broker.address());
