@@ -338,4 +338,23 @@ def a_live_page_that_is_full_says_so_on_the_screen_and_continues() -> None:
         page.driver.quit()
 
 
+@case
+def a_live_page_that_has_resumed_stops_when_it_is_full_and_keeps_its_rows() -> None:
+    topic = topic_with(0)
+    page = Browser("none")
+    try:
+        page.driver.get(CONSOLE + "/topics/%s/messages?from=now&partition=0" % topic)
+        eventually(lambda: page.texts(".progress"))
+        page.driver.execute_script("window.stop()")
+        eventually(lambda: page.texts(".end") == ["Waiting for new records."])
+        delivered(producer(), topic, [b"%d" % number for number in range(2100)], partition=0)
+        eventually(lambda: page.texts(".halted a") == ["Continue"])
+        shown = page.texts(".record summary")
+        assert shown == [str(number) for number in range(len(shown))]
+        page.find(".halted a").click()
+        eventually(lambda: page.texts(".record summary")[:1] == [str(len(shown))])
+    finally:
+        page.driver.quit()
+
+
 main(PAGE.driver.quit)

@@ -140,7 +140,7 @@ fn a_table_with_a_title_gives_the_same_records_as_a_clean_one() {
         shell.fails("klamm produce t --csv in", 2, "column 2 has no name");
     }
     for title in ["Orders, March\n", "Orders, March", "Exported on Jan 9, 2027", "# exported by tool, v2"] {
-        shell.write("in", &format!("{title}\nid,name\n1,Ann\n"));
+        shell.write("in", format!("{title}\nid,name\n1,Ann\n"));
         shell.fails("klamm produce t --csv in", 2, "may be a title or the header");
     }
     shell.write("in", "first, last\nAnn,Lee\nBo,Li\n");
