@@ -44,6 +44,7 @@ const NOT_SETTINGS: &[&str] = &[
     "directory.id",
     "dlq.",
     "eligible.leader.replicas.version",
+    "enable.auto.commit",
     "enable.idempotence",
     "fetch.max.wait.ms",
     "group.instance.id",

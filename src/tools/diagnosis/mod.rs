@@ -13,8 +13,6 @@ pub use facts::{Facts, IsVisible};
 pub use findings::{Applications, application_findings};
 pub use remarks::diagnose;
 
-use crate::client::Partition;
-
 /// A part of a diagnosis.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remark {
@@ -23,8 +21,6 @@ pub struct Remark {
     pub fact: String,
     /// What that can mean, or what to do, in whole sentences. It can be empty.
     pub advice: String,
-    /// The record at which the group is stuck.
-    pub record: Option<(Partition, i64)>,
 }
 
 /// How important a remark is.

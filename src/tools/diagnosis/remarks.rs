@@ -5,7 +5,7 @@
 use super::{Facts, Remark, Weight};
 use crate::client::Partition;
 use crate::client::admin::{Member, ONLY_MARKERS, PartitionLag, partition_key};
-use crate::types::text::{argument, counted, duration, list, name};
+use crate::types::text::{counted, duration, list, name};
 use crate::types::{GroupKind, Offset, most_similar};
 use crate::wire::dead_letter_headers::REDRIVE_GROUP;
 use klamm_services::applications::query::{LostMember, Next, STUCK_MS, Stall};
@@ -33,7 +33,7 @@ pub fn diagnose(facts: &Facts<'_>) -> Vec<Remark> {
     let partitions = facts.lag.partitions.iter().map(|lag| (partition_key(&lag.partition), lag)).collect();
     let assigned = facts.group.members.iter().flat_map(|member| &member.partitions).map(partition_key).collect();
     let case = Case { facts, partitions, assigned };
-    let causes = [case.stuck(), case.open_transaction(), case.rebalances(), case.uncommitted()];
+    let causes = [case.without_progress(), case.open_transaction(), case.rebalances(), case.uncommitted()];
     let mut remarks = Vec::from_iter(causes.into_iter().flatten());
     let is_explained = remarks.iter().any(|remark| remark.weight != Weight::Hint);
     remarks.extend(case.state().or_else(|| case.trend().filter(|_| !is_explained)));
@@ -65,29 +65,22 @@ impl Case<'_> {
         stalls
     }
 
-    fn stuck(&self) -> Option<Remark> {
-        let at_record = |stall: &Stall| if let Next::Record(offset) = stall.next { Some(offset) } else { None };
-        let stalls = Vec::from_iter(self.stalls(STUCK_MS).into_iter().filter_map(|one| Some((one, at_record(one)?))));
-        let (Stall { partition: partition @ (topic, index), for_ms, .. }, offset) = *stalls.first()?;
-        let offset = self.facts.starts.get(partition).map_or(offset, |start| offset.max(*start));
+    /// A commit locates no record. A consumer may hang before it, far behind it or in another partition, so the advice names none.
+    fn without_progress(&self) -> Option<Remark> {
+        let mut stalls = self.stalls(STUCK_MS);
+        stalls.retain(|stall| matches!(stall.next, Next::Record(_)));
+        let Stall { partition: (topic, index), for_ms, .. } = stalls.first()?;
         let others = if stalls.len() > 1 {
             format!(", nor in {}", counted(stalls.len() - 1, "other partition"))
         } else {
             String::new()
         };
         let fact = format!(
-            "is stuck: it has not advanced past offset {offset} of {topic}-{index} for {}{others}",
+            "has records waiting in {topic}-{index}: its commit there has not advanced for {}{others}",
             time(*for_ms)
         );
-        let advice = format!(
-            "A consumer hangs or fails at that record or a later one, or does not commit. To see the record, run \
-             `klamm consume -p {index} -o {offset} -n 1 {}`. To skip it, stop the consumers, and run \
-             `klamm group seek --topic={topic}:{index} --to {} {}`.",
-            argument(topic),
-            offset + 1,
-            name(&argument(self.facts.group.id.as_str()))
-        );
-        Some(Remark { record: Some((partition.clone(), offset)), ..remark(Weight::Alarm("group_stuck"), fact, advice) })
+        let advice = "A consumer may hang, fail, be busy in other partitions, or not commit. Check its log.";
+        Some(remark(Weight::Alarm("group_stuck"), fact, advice))
     }
 
     fn open_transaction(&self) -> Option<Remark> {
@@ -123,7 +116,7 @@ impl Case<'_> {
         let uncommitted = lag.uncommitted_partitions();
         // The commits in topics that the reader may not describe are hidden too.
         let may_hide_commits = lag.unknown_partitions() > 0 || lag.partitions.len() < self.assigned.len();
-        let causes = "A consumer may be stuck at its first record, may have started at the end, or may never commit.";
+        let causes = "A consumer may hang before its first commit, may have started at the end, or may never commit.";
         if may_hide_commits || lag.partitions.is_empty() || lag.partitions.iter().any(|lag| lag.committed.is_some()) {
             let fact = format!(
                 "has no commit in {}; the lag there counts from the first offset",
@@ -298,7 +291,7 @@ impl Case<'_> {
 }
 
 fn remark(weight: Weight, fact: impl Into<String>, advice: impl Into<String>) -> Remark {
-    Remark { weight, fact: fact.into(), advice: advice.into(), record: None }
+    Remark { weight, fact: fact.into(), advice: advice.into() }
 }
 
 fn time(milliseconds: u64) -> String {

@@ -35,12 +35,6 @@ fn a_group_is_stuck_after_a_minute_at_its_current_offset_in_a_visible_topic() {
 }
 
 #[test]
-fn the_command_skips_the_record_behind_a_marker_and_quotes_the_group() {
-    let stuck = diagnosis("-a $(b)", 2, |facts| facts.report.stalls.push(stall("t", 60_000))).remove(0);
-    assert!(stuck.advice.ends_with("`klamm group seek --topic=t:0 --to 4 -- '-a $(b)'`."), "{stuck:?}");
-}
-
-#[test]
 fn without_a_replica_at_the_coordinator_a_first_commit_counts_only_if_it_is_still_the_end() {
     let facts = |offset| {
         let remarks = diagnosis("g", 5, |facts| {

@@ -12,7 +12,7 @@ fn commands(text: &str) -> Vec<&str> {
 }
 
 #[test]
-fn a_stuck_group_is_named_with_its_record_and_the_commands_that_show_and_skip_it() {
+fn a_group_without_progress_is_named_but_no_record_is_offered_for_skipping() {
     for protocol in ["classic", "consumer"] {
         let mut stage = Stage::start("printf '1\\n2\\npoison\\n4\\n5\\n' | klamm produce refunds");
         stage.play(json!(["join", "app", "g", "refunds", {"group.protocol": protocol}]));
@@ -21,12 +21,15 @@ fn a_stuck_group_is_named_with_its_record_and_the_commands_that_show_and_skip_it
         assert_eq!(stage.diagnosis("g"), "The group has not advanced in refunds-0 for 59 s.");
         assert_eq!(stage.alarms(), NONE);
         stage.pass("g", 1);
-        let diagnosis = stage.expect("g", "is stuck: it has not advanced past offset 2 of refunds-0 for 60 s");
+        let diagnosis = stage.expect("g", "waiting in refunds-0: its commit there has not advanced for 60 s");
         assert_eq!(stage.alarms(), ["group_stuck"]);
-        assert!(stage.shell.output("klamm lag 2>&1").contains("group g is stuck"));
+        assert!(stage.shell.output("klamm lag 2>&1").contains("group g has records waiting"));
 
-        let [show, skip] = commands(&diagnosis)[..] else { panic!("{diagnosis}") };
-        assert_eq!(stage.shell.output(show), "poison\n");
+        assert_eq!(commands(&diagnosis), NONE);
+        assert!(!stage.console.get("/group?id=g").1.contains("Skip this"));
+
+        // The consumer's log has named the record.
+        let skip = "klamm group seek g -t refunds:0 --to 3";
         stage.shell.fails(&format!("{skip} --yes"), 1, "a reset fails until they have stopped");
         stage.play(json!(["close", "app"]));
         stage.shell.output(&format!("{skip} --yes"));
@@ -35,24 +38,6 @@ fn a_stuck_group_is_named_with_its_record_and_the_commands_that_show_and_skip_it
         assert_eq!(stage.shell.json("klamm lag g")[0]["committed"], 4);
         assert_eq!(stage.alarms(), NONE);
     }
-}
-
-#[test]
-fn the_button_skips_one_record_of_one_partition_after_a_preview() {
-    let mut stage =
-        Stage::start("klamm topic create t -p 2; seq 5 | klamm produce t -p 1; klamm group seek g -t t:0 --to 0 -y");
-    stage.play(json!(["join", "app", "g", "t", {}]));
-    stage.play(json!(["read", "app", 2]));
-    stage.pass("g", 60);
-    let page = stage.console.get("/group?id=g").1;
-    let form = page[..page.find("Skip this record").unwrap()].rsplit("<form").next().unwrap();
-    let fields = form.split("name=\"").skip(1).map(|field| {
-        let parts = Vec::from_iter(field.split('"'));
-        format!("{}={}", parts[0], parts[2])
-    });
-    let preview = format!("/group/reset?{}", Vec::from_iter(fields).join("&"));
-    assert_eq!(stage.console.json(&preview)["offsets"], json!([{"topic": "t", "partition": 1, "from": 2, "to": 3}]));
-    assert!(stage.console.get(&preview).1.contains("Stop its consumers first"));
 }
 
 #[test]
@@ -65,7 +50,7 @@ fn a_consumer_that_restarts_at_the_same_record_stays_stuck() {
         stage.pass("g", 10);
     }
     stage.play(json!(["join", "app", "g", "t", {}]));
-    stage.expect("g", "is stuck");
+    stage.expect("g", "its commit there has not advanced");
 }
 
 #[test]
@@ -79,10 +64,7 @@ fn a_consumer_that_hangs_until_it_leaves_stays_stuck_and_is_named() {
         assert_eq!(stage.alarms(), ["group_stuck"]);
     }
     let diagnosis = stage.expect("g", "has no members: the last one, of client app, left");
-    assert!(
-        diagnosis.contains("past offset 2 of t-0") && diagnosis.contains("max.poll.interval.ms (5.0 s)"),
-        "{diagnosis}"
-    );
+    assert!(diagnosis.contains("waiting in t-0") && diagnosis.contains("max.poll.interval.ms (5.0 s)"), "{diagnosis}");
     stage.shell.output("klamm group seek g --to +1 --yes");
     assert_eq!(stage.alarms(), NONE);
 }
@@ -150,7 +132,7 @@ fn an_idle_topic_raises_nothing_even_with_an_unread_marker_or_a_new_record() {
     stage.pass("g", 5);
     assert_eq!(stage.alarms(), NONE);
     stage.pass("g", 55);
-    stage.expect("g", "has not advanced past offset 2 of t-0 for 60 s");
+    stage.expect("g", "waiting in t-0: its commit there has not advanced for 60 s");
 }
 
 #[test]

@@ -6,7 +6,6 @@ use super::lookup::{FoundGroup, find};
 use super::row::{GroupRow, behind, rows, state};
 use super::share_group::{self, SharePage};
 use super::tasks::{self, TaskRow};
-use crate::client::Partition;
 use crate::client::admin::{Group, GroupLag, Member, PartitionLag};
 use crate::client_metrics::ClientReport;
 use crate::console::html::chart::{Chart, Unit, charts};
@@ -231,7 +230,6 @@ impl Page for GroupPage {
             (live("figures", html! {
                 @for remark in &self.remarks {
                     p.diagnosis { (SUBJECT) " " (remark.fact) ". " (advice(&remark.advice)) }
-                    @if let Some((partition, offset)) = &remark.record { (self.skip_form(request, partition, *offset)) }
                 }
                 dl.tiles {
                     (tile("State", state(&self.group.state)))
@@ -308,23 +306,6 @@ impl GroupPage {
                 } } }))
                 (more)
             }
-        }
-    }
-
-    /// Leads to the record at which the group is stuck, and to the preview of a reset that skips it.
-    fn skip_form(&self, request: &PageRequest, (topic, index): &Partition, offset: i64) -> Html {
-        let id = &self.group.id;
-        let may_read = request.allows(Operation::Read, Resource::Topic(topic));
-        let link = html! { a href=(format!("topics/{topic}/{index}/{offset}")) { "Open the record" } };
-        html! {
-            @if may_read && request.may_change(Operation::Read, Resource::Group(id)) {
-                (Form::new(request, "skip").get("group/reset", html! {
-                    (hidden("id", id)) (hidden("topic", topic)) (hidden("partition", index))
-                    (hidden("to", "offset")) (hidden("at", offset + 1))
-                    button { "Skip this record" }
-                    (link)
-                }))
-            } @else if may_read { p { (link) } }
         }
     }
 
