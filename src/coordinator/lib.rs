@@ -59,7 +59,7 @@ pub use group::classic::{
 pub use group::consumer::{DescribedConsumer, DescribedConsumerGroup, HeartbeatRequest};
 pub use group::coordinator::GroupCoordinator;
 pub use group::error::{DetailedGroupError, GroupError};
-pub use group::history::{FirstCommit, LostMember, RebalanceLoop};
+pub use group::history::{FirstCommit, Loss, LostMember, RebalanceLoop};
 pub use group::modern::HeartbeatAction;
 pub use group::offset_requests::{Committers, Stability};
 pub use group::offsets::restored::RestoredOffsets;

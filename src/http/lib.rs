@@ -286,7 +286,7 @@ async fn sample_history(running: Arc<RunningBroker>, stop: CancellationToken) {
         .await;
         if let Some(services) = &running.context.services.broker {
             let admin = running.admin_client();
-            let observed = services.progress.observe(&admin, &groups, services.clock.steady());
+            let observed = services.progress.observe(&admin, &services.groups, &groups, services.clock.steady());
             let _ = stop.run_until_cancelled(timeout(BROKER_TIMEOUT, observed)).await;
         }
     }

@@ -1,13 +1,13 @@
 //! Requests to list, describe and delete groups of any kind.
 
-use super::history::{FirstCommit, LostMember, RebalanceLoop};
+use super::history::{FirstCommit, Loss, LostMember, RebalanceLoop};
 use super::offsets::TopicOffsets;
 use super::shard::{Groups, ListedGroup};
 use super::{DescribedGroup, Group};
 use crate::share::StateStore;
 use crate::types::{GroupId, TopicPartition};
 use crate::{GroupCoordinator, GroupError};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 impl GroupCoordinator {
     /// Deletes a group with its offsets or, for a share group, with its states.
@@ -48,9 +48,19 @@ impl GroupCoordinator {
         self.history.rebalance_loop(group)
     }
 
-    /// The groups that do.
-    pub fn rebalancing_groups(&self) -> Vec<GroupId> {
-        self.history.looping_groups()
+    /// The members that all groups have lost since the start. Members that were lost together count once.
+    pub fn loss_count(&self) -> u64 {
+        self.history.loss_count()
+    }
+
+    /// The members that a group has lost in the last half hour, the earliest first.
+    pub fn losses(&self, group: &GroupId) -> Vec<Loss> {
+        self.history.losses(group)
+    }
+
+    /// The groups that have lost a member in the last minute.
+    pub fn groups_with_losses(&self) -> HashSet<GroupId> {
+        self.history.groups_with_losses()
     }
 
     /// The member that a group has lost in the last half hour, unless another one has joined since.

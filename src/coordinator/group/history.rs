@@ -8,7 +8,7 @@ use super::modern::HeartbeatAction;
 use crate::types::text::duration;
 use crate::types::{GroupId, MemberId, Offset, QUOTED_BYTES_MAX, TopicPartition, shortened};
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -25,6 +25,8 @@ const QUIET_MAX: Duration = Duration::from_secs(10 * 60);
 const BRIEF_STAY: Duration = Duration::from_secs(20);
 const BRIEF_ROUNDS_MIN: usize = 6;
 const BRIEF_WINDOW: Duration = Duration::from_secs(2 * 60);
+/// A member that exceeds its interval at once has had its first records within this time.
+const FIRST_POLL_MAX: Duration = Duration::from_secs(60);
 const FIRST_COMMITS_KEPT: Duration = Duration::from_secs(24 * 3600);
 
 /// A member that joins.
@@ -63,6 +65,16 @@ pub struct LostMember {
     pub reason: String,
 }
 
+/// A member that has crashed, has exceeded its interval, or has left soon after joining.
+#[derive(Clone, Debug)]
+pub struct Loss {
+    /// The [count](crate::GroupCoordinator::loss_count) that includes it.
+    pub number: u64,
+    /// Whether it has left soon after joining, as a short job does too.
+    pub is_brief: bool,
+    pub member: LostMember,
+}
+
 /// The first commit of a group in a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FirstCommit {
@@ -83,6 +95,7 @@ struct Recent {
     rounds: Entries<Round>,
     /// Those whose member has left after a brief stay.
     brief_rounds: Entries<Round>,
+    round_count: u64,
     first_commits: Entries<(TopicPartition, FirstCommit)>,
 }
 
@@ -102,6 +115,9 @@ struct Join {
 #[derive(Debug)]
 struct Round {
     group: GroupId,
+    number: u64,
+    /// Whether the member has left without a reason long after its first interval, as some clients do at each ordinary stop.
+    may_have_closed: bool,
     member: LostMember,
 }
 
@@ -116,12 +132,15 @@ impl History {
     /// Counts a round, unless the member has just stopped, as in a deployment or at the end of a job.
     pub(crate) fn record_departure(&self, id: &GroupId, member: &MemberId, departure: &Departure) {
         let (group, member) = (self.hasher.hash_one(id), self.hasher.hash_one(member));
-        let Recent { joins, rounds, brief_rounds, .. } = &mut *self.recent.lock();
+        let Recent { joins, rounds, brief_rounds, round_count, .. } = &mut *self.recent.lock();
         let Some((joined_at, join)) = within(joins, group, WINDOW).rfind(|(_, join)| join.member == member) else {
             return;
         };
         let first = within(joins, group, BRIEF_STAY).find(|(_, join)| join.member == member && join.is_first);
-        let (rounds, reason) = match (explain(departure, joined_at.elapsed(), join.rebalance_timeout), first) {
+        let explained = explain(departure, joined_at.elapsed(), join.rebalance_timeout);
+        let is_late = joined_at.elapsed() > join.rebalance_timeout + FIRST_POLL_MAX;
+        let may_have_closed = is_late && *departure == Departure::Left(None);
+        let (rounds, reason) = match (explained, first) {
             (Some(reason), _) => (rounds, reason),
             (None, Some((at, _))) => (brief_rounds, format!("left {} after it had joined", duration(at.elapsed()))),
             (None, None) => return,
@@ -129,7 +148,8 @@ impl History {
         // Members that were lost together cause one round.
         if within(rounds, group, WINDOW).next_back().is_none_or(|(at, _)| at <= joined_at) {
             let member = LostMember { client_id: join.client_id.clone(), reason };
-            push(rounds, group, Round { group: id.clone(), member });
+            *round_count += 1;
+            push(rounds, group, Round { group: id.clone(), number: *round_count, may_have_closed, member });
         }
     }
 
@@ -167,16 +187,25 @@ impl History {
         find(&recent.rounds, WINDOW, ROUNDS_MIN).or_else(|| find(&recent.brief_rounds, BRIEF_WINDOW, BRIEF_ROUNDS_MIN))
     }
 
-    pub(crate) fn looping_groups(&self) -> Vec<GroupId> {
-        let mut rounds = BTreeMap::<GroupId, usize>::new();
-        let recent = self.recent.lock();
-        for (_, _, round) in recent.rounds.iter().chain(&recent.brief_rounds).filter(|(_, at, _)| at.elapsed() < WINDOW)
-        {
-            *rounds.entry(round.group.clone()).or_default() += 1;
+    pub(crate) fn loss_count(&self) -> u64 {
+        self.recent.lock().round_count
+    }
+
+    pub(crate) fn losses(&self, group: &GroupId) -> Vec<Loss> {
+        let (recent, group) = (self.recent.lock(), self.hasher.hash_one(group));
+        let mut losses = Vec::new();
+        for (rounds, is_brief) in [(&recent.rounds, false), (&recent.brief_rounds, true)] {
+            let rounds = within(rounds, group, WINDOW).filter(|(_, round)| !round.may_have_closed);
+            losses.extend(rounds.map(|(_, one)| Loss { number: one.number, is_brief, member: one.member.clone() }));
         }
-        drop(recent);
-        rounds.retain(|group, rounds| *rounds >= ROUNDS_MIN && self.rebalance_loop(group).is_some());
-        rounds.into_keys().collect()
+        losses.sort_by_key(|loss| loss.number);
+        losses
+    }
+
+    pub(crate) fn groups_with_losses(&self) -> HashSet<GroupId> {
+        let recent = self.recent.lock();
+        let rounds = recent.rounds.iter().chain(&recent.brief_rounds).filter(|(_, at, _)| at.elapsed() < QUIET_MIN);
+        rounds.map(|(_, _, round)| round.group.clone()).collect()
     }
 
     /// The member that was lost last, unless another one has joined since.

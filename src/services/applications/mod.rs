@@ -10,7 +10,7 @@ use crate::client::admin::{Admin, GroupLag, PartitionLag, partition_key};
 use crate::coordinator::{self, GroupCoordinator};
 use crate::metadata::ClusterImage;
 use crate::types::{GroupId, TimestampMs};
-use query::{Backlog, FirstCommit, GroupReport, LostMember, Rebalances};
+use query::{Backlog, FirstCommit, GroupReport, LostMember, Rebalances, Trouble};
 use std::cmp::Reverse;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -30,7 +30,7 @@ pub async fn report(
     // The last sample can be ten seconds old, and a broker without a console takes none.
     let observe = async {
         let group = admin.describe_group(id.as_str()).await.ok()?;
-        progress.observe(admin, &[admin.lag(&group).await.ok()?], now).await;
+        progress.observe(admin, groups, &[admin.lag(&group).await.ok()?], now).await;
         Some(())
     };
     if progress.is_watching(id) || groups.summary(id).is_ok_and(|(members, _)| members > 0) {
@@ -42,7 +42,7 @@ pub async fn report(
         records: commit.records,
     });
     GroupReport {
-        stalls: progress.stalls(id, now),
+        waits: progress.waits(id, &groups.losses(id)),
         first_commits: first_commits.filter(|commit| commit.records != Some(0)).collect(),
         rebalances: groups.rebalance_loop(id).map(|found| Rebalances {
             rounds: found.rounds,
@@ -51,6 +51,17 @@ pub async fn report(
         }),
         lost_member: groups.lost_member(id).map(lost_member),
     }
+}
+
+/// The groups of this broker that have an alarm in a topic that `is_visible`.
+pub fn troubles(groups: &GroupCoordinator, progress: &Progress, is_visible: impl Fn(&str) -> bool) -> Vec<Trouble> {
+    let trouble = |id: GroupId| {
+        let mut waits = progress.waits(&id, &groups.losses(&id));
+        waits.retain(|wait| wait.is_alarm() && is_visible(&wait.partition.0));
+        let records = waits.iter().map(|wait| wait.records).sum();
+        (!waits.is_empty()).then(|| Trouble { group: id.to_string(), records })
+    };
+    progress.watched_groups().into_iter().filter_map(trouble).collect()
 }
 
 fn lost_member(member: coordinator::LostMember) -> LostMember {

@@ -10,8 +10,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// A group is stuck, or waits too long for a transaction, after this time.
-pub const STUCK_MS: u64 = 60_000;
+/// A shorter time without progress is neither a remark nor an alarm.
+pub const IDLE_MS_MIN: u64 = 60_000;
 /// A group without members counts as abandoned when it is further behind than a nightly job, whether or not its lag grows.
 pub(super) const ABANDONED_MS: u64 = 26 * 3_600_000;
 /// A growing lag is reported when its oldest record is older than this. Members commit only every few seconds.
@@ -24,8 +24,8 @@ const BEHIND_WITHOUT_TREND_MS: u64 = 300_000;
 pub enum Query {
     /// For the coordinator: a [`GroupReport`].
     Group(String),
-    /// The ids of the groups that the broker coordinates, and that may be stuck or rebalance again and again.
-    TroubledGroups,
+    /// A list with the [`Trouble`] of each group that the broker coordinates, and that has an alarm.
+    Troubles,
     /// A list of each [`Backlog`] of those groups. It is empty without a console, which samples their lag.
     Backlogs,
     /// The names of the topics that take dead letters.
@@ -40,7 +40,7 @@ pub enum Query {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GroupReport {
-    pub stalls: Vec<Stall>,
+    pub waits: Vec<Wait>,
     /// Those of the last day that were, or may have been, at the end.
     pub first_commits: Vec<FirstCommit>,
     pub rebalances: Option<Rebalances>,
@@ -48,23 +48,51 @@ pub struct GroupReport {
     pub lost_member: Option<LostMember>,
 }
 
-/// A partition in which a group has unread records, and has not advanced while it had members.
+/// A partition in which a group has uncommitted records, and whose commit has not advanced.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Stall {
+pub struct Wait {
     pub partition: Partition,
-    pub committed: i64,
+    pub committed: Option<i64>,
+    pub records: i64,
     /// For how long that has been observed.
     pub for_ms: u64,
     pub next: Next,
+    /// That of the member which has the partition, or had it last.
+    pub client_id: Option<String>,
+    pub has_left: bool,
+    /// Another partition in which that member has advanced meanwhile.
+    pub advancing: Option<Partition>,
+    /// The part of `for_ms` since a member with this partition has last advanced anywhere.
+    pub idle_ms: u64,
+    /// Whether that is longer than a healthy member can take.
+    pub is_overdue: bool,
+    /// The members that the group has lost meanwhile, if they are too many for a healthy one.
+    pub losses: Option<Losses>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Losses {
+    pub count: usize,
+    pub last: LostMember,
+}
+
+/// A group with an alarm.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Trouble {
+    pub group: String,
+    /// The uncommitted records in the partitions of the alarm.
+    pub records: i64,
 }
 
 /// What follows a committed offset, apart from transaction markers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Next {
-    /// The record at this offset.
-    Record(i64),
+    Record,
     /// An open transaction.
-    Transaction { first_offset: i64, producer_id: i64 },
+    Transaction {
+        first_offset: i64,
+        producer_id: i64,
+    },
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -89,6 +117,22 @@ pub struct LostMember {
     pub client_id: String,
     /// What it did, as the rest of a sentence.
     pub reason: String,
+}
+
+impl GroupReport {
+    /// Removes what names any other topic.
+    pub fn retain_topics(&mut self, is_visible: impl Fn(&str) -> bool) {
+        self.waits.retain(|wait| is_visible(&wait.partition.0));
+        self.waits.iter_mut().for_each(|wait| _ = wait.advancing.take_if(|(topic, _)| !is_visible(topic)));
+        self.first_commits.retain(|commit| is_visible(&commit.partition.0));
+    }
+}
+
+impl Wait {
+    /// Whether the evidence suffices for an alarm.
+    pub fn is_alarm(&self) -> bool {
+        self.is_overdue || self.losses.is_some()
+    }
 }
 
 /// The unread records of a group that falls behind, or was abandoned.
@@ -139,9 +183,7 @@ impl query::Query for Query {
     fn permission(&self) -> Permission<'_> {
         match self {
             Query::Group(id) => Permission::On(Operation::Describe, Resource::Group(id)),
-            Query::TroubledGroups | Query::Backlogs | Query::DeadLetterTopics | Query::ShortenedTopics => {
-                Permission::None
-            }
+            Query::Troubles | Query::Backlogs | Query::DeadLetterTopics | Query::ShortenedTopics => Permission::None,
             Query::Clients => Permission::On(Operation::Describe, Resource::Cluster),
         }
     }

@@ -25,8 +25,8 @@ pub struct Facts<'a> {
     pub transactional_ids: HashMap<i64, String>,
     /// The number of partitions of each topic, if the group may read an empty one.
     pub topics: BTreeMap<String, usize>,
-    /// The lag a few minutes ago.
-    pub earlier_lag: Option<i64>,
+    /// Whether the lag in the topics that the group reads has grown throughout the last minutes.
+    pub is_growing: bool,
     /// What the metrics of the members say about the lag, in whole sentences.
     pub client_report: Option<String>,
 }
@@ -42,7 +42,7 @@ impl<'a> Facts<'a> {
             shortened: BTreeSet::new(),
             transactional_ids: HashMap::new(),
             topics: BTreeMap::new(),
-            earlier_lag: None,
+            is_growing: false,
             client_report: None,
         }
     }
@@ -54,11 +54,12 @@ impl<'a> Facts<'a> {
             return facts;
         }
         facts.report = report(admin, group.id.as_str()).await.unwrap_or_default();
+        facts.report.retain_topics(|topic| is_visible(Resource::Topic(topic)));
         facts.starts = facts.find_starts(admin).await;
         if lag.partitions.iter().any(|lag| facts.missed(lag).is_some()) {
             facts.shortened = shortened_topics(admin).await;
         }
-        if facts.report.stalls.iter().any(|stall| matches!(stall.next, Next::Transaction { .. })) {
+        if facts.report.waits.iter().any(|wait| matches!(wait.next, Next::Transaction { .. })) {
             let mut open = admin.coordinated_transactions().await.found;
             open.retain(|one| is_visible(Resource::TransactionalId(one.id.as_str())));
             facts.transactional_ids.extend(open.into_iter().map(|one| (one.producer_id.0, one.id.to_string())));

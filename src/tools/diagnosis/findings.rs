@@ -1,4 +1,4 @@
-//! The findings about applications: groups that are stuck or behind, and dead letters. None of them fails `klamm cluster health`.
+//! The findings about applications: groups that make no progress or are behind, and dead letters. None of them fails `klamm cluster health`.
 //!
 //! The console and the command each fill [`Applications`]: the console from what its page has gathered, the command with queries.
 
@@ -9,7 +9,7 @@ use crate::client::{Destination, Error};
 use crate::types::text::{count, counted, duration, group_address, name};
 use crate::types::{Finding, Harm};
 use crate::wire::dead_letter_headers::REDRIVE_GROUP;
-use klamm_services::applications::query::{Backlog, Query};
+use klamm_services::applications::query::{Backlog, Query, Trouble};
 use serde::de::DeserializeOwned;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,8 +46,8 @@ pub async fn application_findings(
     let Applications { coordinators, mut backlogs, dead_letter_topics } = applications;
     // The group of the redrives has no consumers to start. The finding about dead letters covers its lag.
     backlogs.retain(|backlog| backlog.group != REDRIVE_GROUP);
-    let troubled: Vec<String> = ask_all(admin, &coordinators, &Query::TroubledGroups).await;
-    let troubled = BTreeSet::from_iter(troubled.into_iter().filter(|id| is_visible(Resource::Group(id))));
+    let mut troubled = Vec::from_iter(troubles(admin, &coordinators).await.into_iter().map(|one| one.group));
+    troubled.retain(|id| is_visible(Resource::Group(id)));
     let mut findings = Vec::new();
     for id in troubled.iter().take(NAMED_MAX) {
         let alarms = alarms(admin, id, is_visible).await.unwrap_or_default();
@@ -64,6 +64,13 @@ pub async fn application_findings(
     findings.extend(backlog_findings(backlogs));
     findings.extend(dead_letters(admin, &dead_letter_topics).await.unwrap_or_default());
     findings
+}
+
+/// The groups with an alarm at these coordinators, those with the most waiting records first.
+pub async fn troubles(admin: &Admin, coordinators: &[i32]) -> Vec<Trouble> {
+    let mut troubles: Vec<Trouble> = ask_all(admin, coordinators, &Query::Troubles).await;
+    troubles.sort_by(|one, other| other.records.cmp(&one.records).then_with(|| one.group.cmp(&other.group)));
+    troubles
 }
 
 async fn ask_all<T: DeserializeOwned>(admin: &Admin, brokers: &[i32], query: &Query) -> Vec<T> {

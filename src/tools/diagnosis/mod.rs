@@ -1,21 +1,24 @@
 //! Why a group does not read, for the console, `klamm lag`, `klamm group describe` and `klamm cluster health`.
 //!
 //! [`Facts::gather`] sends the requests, and [`diagnose`] is pure. With Apache Kafka as the coordinator, the diagnosis lacks what only
-//! Klamm observes: stalls, rebalances and first commits.
+//! Klamm observes: progress, lost members and first commits.
 
 mod facts;
 mod findings;
+mod progress;
 mod remarks;
 #[cfg(test)]
 mod tests;
 
 pub use facts::{Facts, IsVisible};
-pub use findings::{Applications, application_findings};
+pub use findings::{Applications, application_findings, troubles};
 pub use remarks::diagnose;
 
 /// A part of a diagnosis.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remark {
+    /// Names the sort of statement, for programs.
+    pub kind: &'static str,
     pub weight: Weight,
     /// What is known, as the rest of a sentence that begins with the group.
     pub fact: String,
@@ -37,6 +40,14 @@ pub enum Weight {
 }
 
 impl Remark {
+    fn new(kind: &'static str, weight: Weight, fact: impl Into<String>, advice: impl Into<String>) -> Remark {
+        Remark { kind, weight, fact: fact.into(), advice: advice.into() }
+    }
+
+    pub fn is_alarm(&self) -> bool {
+        matches!(self.weight, Weight::Alarm(_))
+    }
+
     /// The whole text, with a subject such as `The group`.
     pub fn text(&self, subject: &str) -> String {
         format!("{subject} {}. {}", self.fact, self.advice).trim_end().to_owned()

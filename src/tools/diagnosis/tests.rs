@@ -3,7 +3,7 @@
 use super::*;
 use crate::client::admin::{Group, GroupLag, Member, PartitionLag};
 use crate::types::{GroupKind, Offset, PartitionIndex, TopicName, TopicPartition};
-use klamm_services::applications::query::{FirstCommit, Next, Stall};
+use klamm_services::applications::query::{FirstCommit, Next, Wait};
 
 /// The diagnosis of a group whose member has partition `t-0`, which ends at offset 5.
 fn diagnosis(id: &str, committed: i64, add: impl FnOnce(&mut Facts<'_>)) -> Vec<Remark> {
@@ -21,17 +21,28 @@ fn diagnosis(id: &str, committed: i64, add: impl FnOnce(&mut Facts<'_>)) -> Vec<
     diagnose(&facts)
 }
 
-fn stall(topic: &str, for_ms: u64) -> Stall {
-    Stall { partition: (topic.into(), 0), committed: 2, for_ms, next: Next::Record(3) }
-}
-
 #[test]
-fn a_group_is_stuck_after_a_minute_at_its_current_offset_in_a_visible_topic() {
-    let weight = |committed, stall| diagnosis("g", committed, |facts| facts.report.stalls.push(stall))[0].weight;
-    assert_eq!(weight(2, stall("t", 60_000)), Weight::Alarm("group_stuck"));
-    assert_eq!(weight(2, stall("t", 59_999)), Weight::Summary);
-    assert_eq!(weight(3, stall("t", 60_000)), Weight::Summary);
-    assert_eq!(weight(2, stall("hidden", 60_000)), Weight::Summary);
+fn a_minute_without_progress_is_a_remark_and_only_the_coordinator_makes_it_an_alarm() {
+    let weight = |committed, idle_ms, is_overdue| {
+        let wait = Wait {
+            partition: ("t".into(), 0),
+            committed: Some(2),
+            records: 3,
+            for_ms: idle_ms,
+            next: Next::Record,
+            client_id: Some("app".into()),
+            has_left: false,
+            advancing: None,
+            idle_ms,
+            is_overdue,
+            losses: None,
+        };
+        diagnosis("g", committed, |facts| facts.report.waits.push(wait))[0].weight
+    };
+    assert_eq!(weight(2, 59_999, false), Weight::Summary);
+    assert_eq!(weight(2, 60_000, false), Weight::Warning);
+    assert_eq!(weight(2, 300_000, true), Weight::Alarm("group_stuck"));
+    assert_eq!(weight(3, 300_000, true), Weight::Summary, "a commit has come since the report");
 }
 
 #[test]
@@ -43,6 +54,6 @@ fn without_a_replica_at_the_coordinator_a_first_commit_counts_only_if_it_is_stil
         });
         Vec::from_iter(remarks.into_iter().map(|remark| remark.fact))
     };
-    assert_eq!(facts(5), ["has no lag", "made its first commit at the end of t, after 4 records"]);
-    assert_eq!(facts(4), ["has no lag"]);
+    assert_eq!(facts(5), ["has committed all records", "made its first commit at the end of t, after 4 records"]);
+    assert_eq!(facts(4), ["has committed all records"]);
 }

@@ -18,12 +18,15 @@ fn a_group_without_progress_is_named_but_no_record_is_offered_for_skipping() {
         stage.play(json!(["join", "app", "g", "refunds", {"group.protocol": protocol}]));
         stage.play(json!(["read", "app", 2]));
         stage.pass("g", 59);
-        assert_eq!(stage.diagnosis("g"), "The group has not advanced in refunds-0 for 59 s.");
+        assert_eq!(stage.diagnosis("g"), "The group has 3 uncommitted records.");
+        stage.pass("g", 1);
+        stage.expect("g", "no commit there has advanced for 60 s, and 3 uncommitted records wait for client app");
+        stage.pass("g", 239);
         assert_eq!(stage.alarms(), NONE);
         stage.pass("g", 1);
-        let diagnosis = stage.expect("g", "waiting in refunds-0: its commit there has not advanced for 60 s");
+        let diagnosis = stage.expect("g", "no commit there has advanced for 5 min");
         assert_eq!(stage.alarms(), ["group_stuck"]);
-        assert!(stage.shell.output("klamm lag 2>&1").contains("group g has records waiting"));
+        assert!(stage.shell.output("klamm lag 2>&1").contains("group g has made no progress in refunds-0"));
 
         assert_eq!(commands(&diagnosis), NONE);
         assert!(!stage.console.get("/group?id=g").1.contains("Skip this"));
@@ -41,16 +44,54 @@ fn a_group_without_progress_is_named_but_no_record_is_offered_for_skipping() {
 }
 
 #[test]
-fn a_consumer_that_restarts_at_the_same_record_stays_stuck() {
-    let mut stage = Stage::start("seq 5 | klamm produce t; klamm group seek g -t t --to 2 -y");
-    for _ in 0..3 {
-        stage.play(json!(["join", "app", "g", "t", {}]));
-        stage.pass("g", 10);
-        stage.play(json!(["close", "app"]));
-        stage.pass("g", 10);
-    }
+fn a_member_that_advances_in_another_partition_is_busy() {
+    let mut stage = Stage::start(
+        "klamm topic create t -p 2; seq 50 | klamm produce t -p 0; seq 50 | klamm produce t -p 1; klamm group seek g -t t --to 0 -y",
+    );
     stage.play(json!(["join", "app", "g", "t", {}]));
-    stage.expect("g", "its commit there has not advanced");
+    for _ in 0..4 {
+        stage.play(json!(["read", "app", 1]));
+        stage.pass("g", 200);
+        assert_eq!(stage.alarms(), NONE);
+    }
+    stage.play(json!(["read", "app", 1]));
+    let diagnosis = stage.expect("g", "is busy: client app advances in t-");
+    assert!(diagnosis.contains("has waited for 13 min"), "{diagnosis}");
+}
+
+#[test]
+fn the_groups_with_the_most_waiting_records_come_first_and_all_are_marked() {
+    let names = ["a", "b", "c", "d", "e", "f", "g"];
+    let seeks = (1..).zip(names).map(|(at, group)| format!("klamm group seek {group} -t t --to {} -y;", 10 - at));
+    let mut stage = Stage::start(&format!(
+        "seq 10 | klamm produce t; {} klamm group seek idle -t t --to 0 -y",
+        String::from_iter(seeks)
+    ));
+    for group in names {
+        stage.play(json!(["join", group, group, "t", {}]));
+        stage.diagnosis(group);
+    }
+    stage.pass("a", 300);
+    names.iter().for_each(|group| drop(stage.diagnosis(group)));
+    let findings = stage.console.json("/")["findings"].clone();
+    let stuck = findings.as_array().unwrap().iter().filter(|finding| finding["kind"] == "group_stuck");
+    assert_eq!(String::from_iter(stuck.map(|finding| &finding["problem"].as_str().unwrap()[6..7])), "gfedc");
+    for group in stage.console.json("/groups")["groups"].as_array().unwrap() {
+        assert_eq!(group["has_alarm"], group["id"] != "idle", "{group}");
+    }
+}
+
+#[test]
+fn a_consumer_that_hangs_before_its_first_commit_gets_an_alarm_when_it_leaves() {
+    let mut stage = Stage::start("seq 5 | klamm produce t");
+    stage.play(json!(["join", "app", "g", "t", {}]));
+    stage.pass("g", 290);
+    stage.expect("g", "has never committed");
+    assert_eq!(stage.alarms(), NONE);
+    stage.play(json!(["close", "app"]));
+    stage.pass("g", 10);
+    stage.expect("g", "5 uncommitted records wait. Its member, of client app, has left");
+    assert_eq!(stage.alarms(), ["group_stuck"]);
 }
 
 #[test]
@@ -64,20 +105,25 @@ fn a_consumer_that_hangs_until_it_leaves_stays_stuck_and_is_named() {
         assert_eq!(stage.alarms(), ["group_stuck"]);
     }
     let diagnosis = stage.expect("g", "has no members: the last one, of client app, left");
-    assert!(diagnosis.contains("waiting in t-0") && diagnosis.contains("max.poll.interval.ms (5.0 s)"), "{diagnosis}");
+    assert!(
+        diagnosis.contains("no progress in t-0") && diagnosis.contains("max.poll.interval.ms (5.0 s)"),
+        "{diagnosis}"
+    );
     stage.shell.output("klamm group seek g --to +1 --yes");
     assert_eq!(stage.alarms(), NONE);
 }
 
 #[test]
-fn a_consumer_that_fails_at_each_start_rebalances_again_and_again() {
+fn a_consumer_that_fails_at_each_start_gets_an_alarm() {
     let mut stage = Stage::start("seq 5 | klamm produce t");
-    for _ in 0..6 {
+    for _ in 0..4 {
         assert_eq!(stage.alarms(), NONE);
         stage.play(json!(["join", "app", "g", "t", {}]));
+        stage.pass("g", 1);
         stage.play(json!(["close", "app"]));
     }
-    let diagnosis = stage.expect("g", "rebalances again and again: it has lost a member 6 times");
+    let diagnosis =
+        stage.expect("g", "keeps losing members: it has lost one 4 times, and no commit in t-0 has advanced");
     assert!(diagnosis.contains("of client app, left ") && diagnosis.contains("after it had joined"), "{diagnosis}");
     assert_eq!(stage.alarms(), ["group_rebalances"]);
 }
@@ -126,13 +172,13 @@ fn an_idle_topic_raises_nothing_even_with_an_unread_marker_or_a_new_record() {
     stage.play(json!(["join", "app", "g", "t", {}]));
     stage.play(json!(["read", "app", 1]));
     stage.pass("g", 300);
-    assert!(stage.diagnosis("g").starts_with("The group has no lag"), "{}", stage.diagnosis("g"));
+    assert!(stage.diagnosis("g").starts_with("The group has committed all records"), "{}", stage.diagnosis("g"));
     assert_eq!(stage.alarms(), NONE);
     stage.shell.output("echo late | klamm produce t");
     stage.pass("g", 5);
     assert_eq!(stage.alarms(), NONE);
     stage.pass("g", 55);
-    stage.expect("g", "waiting in t-0: its commit there has not advanced for 60 s");
+    stage.expect("g", "no progress in t-0: no commit there has advanced for 60 s");
 }
 
 #[test]
@@ -144,7 +190,7 @@ fn a_group_that_started_at_the_end_has_first_never_committed_and_then_its_first_
     assert_eq!(stage.alarms(), NONE);
     stage.play(json!(["read_a_new_record", "app", "t"]));
     let diagnosis = stage.expect("g", "made its first commit at the end of t, after 1,00");
-    assert!(diagnosis.starts_with("The group has no lag."), "{diagnosis}");
+    assert!(diagnosis.starts_with("The group has committed all records."), "{diagnosis}");
 }
 
 #[test]
@@ -152,7 +198,7 @@ fn a_topic_without_records_is_named_with_a_similar_one() {
     let mut stage = Stage::start("seq 3 | klamm produce orders; klamm topic create ordres -p 2");
     stage.play(json!(["join", "app", "g", "ordres", {}]));
     let diagnosis = stage.expect("g", "reads ordres, which never had a record. The most similar topic is orders.");
-    assert!(diagnosis.contains("has no lag"), "{diagnosis}");
+    assert!(diagnosis.contains("has committed all records"), "{diagnosis}");
 }
 
 #[test]
@@ -170,8 +216,9 @@ fn a_member_that_exceeds_its_poll_interval_again_and_again_is_named() {
         settings["max.poll.interval.ms"] = 1000.into();
         let mut stage = Stage::start("seq 3 | klamm produce t");
         stage.play(json!(["join", "slow", "g", "t", settings]));
-        stage.play(json!(["work_too_long", "slow", 3, 2.2]));
-        let diagnosis = stage.expect("g", "rebalances again and again");
+        stage.pass("g", 1);
+        stage.play(json!(["work_too_long", "slow", 2, 2.2]));
+        let diagnosis = stage.expect("g", "keeps losing members");
         assert!(
             diagnosis.contains("of client slow") && diagnosis.contains("max.poll.interval.ms (1.0 s)"),
             "{diagnosis}"
@@ -200,6 +247,8 @@ fn a_group_behind_an_open_transaction_waits_for_its_producer_and_is_not_stuck() 
     stage.pass("g", 90);
     let diagnosis = stage.expect("g", "(transactional ID payments) has kept it open for 90 s, from offset 2 of t-0 on");
     assert!(diagnosis.starts_with("The group waits for an open transaction: producer "), "{diagnosis}");
+    assert_eq!(stage.alarms(), NONE);
+    stage.pass("g", 210);
     assert_eq!(stage.alarms(), ["group_waits"]);
     stage.play(json!(["commit", "payments"]));
     wait_until("the transaction has ended", || !stage.diagnosis("g").contains("waits"));

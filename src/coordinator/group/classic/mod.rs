@@ -400,6 +400,7 @@ impl ClassicGroup {
             instance_id: member.instance_id.clone(),
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
+            rebalance_timeout: member.rebalance_timeout,
             metadata: member.metadata(protocol),
             assignment: if protocol.is_some() { member.assignment.clone() } else { Bytes::new() },
         };
@@ -418,6 +419,8 @@ pub struct DescribedMember {
     pub client_id: Arc<str>,
     /// The client's address.
     pub client_host: Arc<str>,
+    /// The time that the member may take for a rebalance.
+    pub rebalance_timeout: Duration,
     /// The member's metadata for the group's protocol; empty unless the group is stable.
     pub metadata: Bytes,
     /// The member's assignment; empty unless the group is stable.

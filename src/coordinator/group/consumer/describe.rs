@@ -83,6 +83,7 @@ impl ConsumerGroup {
                 instance_id: subscription.instance.clone(),
                 client_id: subscription.client_id.clone(),
                 client_host: subscription.client_host.clone(),
+                rebalance_timeout: subscription.rebalance_timeout,
                 metadata: Bytes::new(),
                 assignment: self.classic_assignment(member, &[], image),
             })

@@ -3,7 +3,7 @@
 //! Each part of the page is a field of [`GroupPage`] with a function that renders it.
 
 use super::lookup::{FoundGroup, find};
-use super::row::{GroupRow, behind, rows, state};
+use super::row::{GroupRow, behind, rows};
 use super::share_group::{self, SharePage};
 use super::tasks::{self, TaskRow};
 use crate::client::admin::{Group, GroupLag, Member, PartitionLag};
@@ -24,12 +24,11 @@ use crate::tools::losses;
 use crate::types::{GroupKind, TimestampMs, TopicPartition};
 use crate::wire::dead_letter_headers::REDRIVE_GROUP;
 use maud::{Html, html};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
+use serde_json::json;
 use std::collections::{BTreeSet, HashMap};
 
 const SUBJECT: &str = "The group";
-/// The diagnosis compares the lag with that of five minutes ago.
-const TREND_SAMPLES: usize = 30;
 /// The modes of a reset, which are those of `kafka-consumer-groups --reset-offsets`.
 const MODES: [(&str, &str); 6] = [
     ("earliest", "the first offset"),
@@ -46,7 +45,7 @@ pub(super) struct GroupPage {
     coordinator: i32,
     assignor: String,
     diagnosis: String,
-    #[serde(skip)]
+    #[serde(serialize_with = "list_remarks")]
     remarks: Vec<Remark>,
     /// Empty if the coordinator does not report the history of the lag.
     charts: Vec<Chart>,
@@ -131,7 +130,6 @@ fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
     let reports = Reports::from_brokers(request, [coordinator], &query);
     // The history has the lag in all topics.
     let report = reports.get(coordinator).filter(|_| !hides_topics);
-    let history = report.map_or(&[][..], |report| report.lags.as_slice());
     let chart = |report: &Report| {
         let values = report.lags.iter().map(|lag| *lag as f64);
         Chart::new("Unread records", Unit::Records, TimestampMs(report.sampled_at_ms), values)
@@ -139,13 +137,16 @@ fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
     let reporting = client_metrics::of_members(request, &described.members);
     let is_visible = |resource: Resource<'_>| request.may_describe(resource);
     let remarks = diagnose(&Facts {
-        earlier_lag: history.get(history.len().saturating_sub(TREND_SAMPLES)).copied(),
+        is_growing: report.is_some() && reports.is_growing(&lag.id),
         client_report: explain_lag(&described, &lag, &reporting),
         ..request.wait(Facts::gather(&request.admin, &described, &lag, &is_visible))
     });
     GroupPage {
         coordinator,
-        group: rows(request, std::slice::from_ref(&lag), &reports).remove(0),
+        group: GroupRow {
+            has_alarm: remarks.iter().any(Remark::is_alarm),
+            ..rows(request, std::slice::from_ref(&lag), &reports).remove(0)
+        },
         diagnosis: Vec::from_iter(remarks.iter().map(|remark| remark.text(SUBJECT))).join(" "),
         remarks,
         reporting,
@@ -155,6 +156,11 @@ fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
         tasks: (described.kind == GroupKind::Streams).then(|| tasks::rows(&described, &lag)),
         assignor: described.assignor,
     }
+}
+
+fn list_remarks<S: Serializer>(remarks: &[Remark], serializer: S) -> Result<S::Ok, S::Error> {
+    let listed = |one: &Remark| json!({"kind": one.kind, "is_alarm": one.is_alarm(), "text": one.text(SUBJECT)});
+    serializer.collect_seq(remarks.iter().map(listed))
 }
 
 /// What the members that have unread records report about themselves.
@@ -232,7 +238,7 @@ impl Page for GroupPage {
                     p.diagnosis { (SUBJECT) " " (remark.fact) ". " (advice(&remark.advice)) }
                 }
                 dl.tiles {
-                    (tile("State", state(&self.group.state)))
+                    (tile("State", self.group.condition()))
                     (tile("Members", count(self.group.members)))
                     (tile("Unread records", self.group.unread()))
                     (tile("Behind", behind(self.group.lag_seconds)))

@@ -10,9 +10,11 @@ use crate::console::reports::{Query, Reports};
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
 use crate::snapshot;
+use crate::tools::diagnosis::troubles;
 use crate::types::OFFSETS_TOPIC;
 use maud::{Html, html};
 use serde::Serialize;
+use std::collections::HashSet;
 
 /// The group with the largest lag needs attention first.
 const ORDER: &str = "-lag";
@@ -24,10 +26,13 @@ pub(super) struct Groups {
 
 pub(super) fn build(request: &PageRequest) -> Result<Groups, HttpError> {
     let coordinators = brokers::coordinators(request, OFFSETS_TOPIC);
+    let troubled = request.wait(troubles(&request.admin, &Vec::from_iter(coordinators.iter().copied())));
+    let troubled = HashSet::<_>::from_iter(troubled.into_iter().map(|trouble| trouble.group));
     let reports = Reports::from_brokers(request, coordinators, &Query { trends: true, ..Query::default() });
     let found = all(request, snapshot::groups(&request.running), request.name_filter());
     let sort = Sort::new(&request.address, ORDER);
     let mut groups = rows(request, &found.consumers, &reports);
+    groups.iter_mut().for_each(|group| group.has_alarm = troubled.contains(&group.id));
     groups.extend(share_group::rows(request, &found.shared));
     sort.apply(&mut groups, |a, b| match sort.key {
         "state" => a.state.cmp(&b.state),

@@ -27,9 +27,16 @@ pub(in crate::console) struct GroupRow {
     pub(super) lag_seconds: Option<f64>,
     /// Whether the lag in all topics has grown in the last five minutes.
     pub(super) is_growing: bool,
+    /// Whether its diagnosis has an alarm. Only the pages about groups find that out.
+    pub(super) has_alarm: bool,
 }
 
 impl GroupRow {
+    /// The state. A group whose member hangs is stable too, so an alarm replaces the colour of that word.
+    pub(super) fn condition(&self) -> Html {
+        html! { @if self.has_alarm { (badge(Tone::Bad, "No progress")) " " (self.state) } @else { (state(&self.state)) } }
+    }
+
     /// The lag in records, as far as it is known.
     pub(super) fn unread(&self) -> String {
         match (self.unknown_partitions, self.lag) {
@@ -52,6 +59,7 @@ pub(in crate::console) fn rows(request: &PageRequest, groups: &[GroupLag], repor
         unknown_partitions: group.unknown_partitions(),
         lag_seconds: group.time(now).map(|time| time.as_secs_f64()),
         is_growing: reports.is_growing(&group.id),
+        has_alarm: false,
     };
     groups.iter().map(row).collect()
 }
@@ -74,7 +82,7 @@ pub(in crate::console) fn table(groups: &[GroupRow], sort: Option<Sort<'_>>) -> 
                     " " (badge(Tone::Neutral, &format!("{} group", group.kind)))
                 }
             }
-            td { (state(&group.state)) }
+            td { (group.condition()) }
             td.number { (count(group.members)) }
             td.number { @if group.is_growing && group.lag > 0 { (badge(Tone::Warning, "growing")) " " } (group.unread()) }
             td.number { (behind(group.lag_seconds)) }

@@ -64,6 +64,7 @@ pub(in crate::console) fn rows(request: &PageRequest, groups: &[GroupLag]) -> Ve
 
 fn row(group: &GroupLag, partitions: &[PartitionRow]) -> GroupRow {
     GroupRow {
+        has_alarm: false,
         id: group.id.to_string(),
         kind: group.kind.name(),
         state: group.state.clone(),

@@ -9,8 +9,7 @@ use crate::types::{GroupId, QUOTED_BYTES_MAX, shortened};
 use crate::wire::extensions::json;
 use bytes::Bytes;
 use klamm_services::applications::query::{Backlog, Query};
-use klamm_services::applications::{backlogs, dead_letter_topics, report};
-use std::collections::BTreeSet;
+use klamm_services::applications::{backlogs, dead_letter_topics, report, troubles};
 use std::sync::Weak;
 
 pub(super) async fn answer(services: &Services, call: &Call<'_>, query: Query) -> Bytes {
@@ -20,14 +19,14 @@ pub(super) async fn answer(services: &Services, call: &Call<'_>, query: Query) -
             let (id, admin) = (GroupId::from(id.as_str()), Admin::new(services.router.clone()));
             let mut report = report(&id, &services.groups, &services.progress, (&admin, now)).await;
             let is_visible = |topic: &str| call.allows(Operation::Describe, Resource::Topic(topic));
-            report.stalls.retain(|stall| is_visible(&stall.partition.0));
-            report.first_commits.retain(|commit| is_visible(&commit.partition.0));
+            report.retain_topics(is_visible);
             json::encode(&report)
         }
-        Query::TroubledGroups => {
-            let groups = [services.progress.stalled_groups(now), services.groups.rebalancing_groups()].concat();
-            let ids = groups.iter().map(GroupId::as_str);
-            json::encode(&BTreeSet::from_iter(ids.filter(|id| call.allows(Operation::Describe, Resource::Group(id)))))
+        Query::Troubles => {
+            let is_visible = |topic: &str| call.allows(Operation::Describe, Resource::Topic(topic));
+            let mut found = troubles(&services.groups, &services.progress, is_visible);
+            found.retain(|trouble| call.allows(Operation::Describe, Resource::Group(&trouble.group)));
+            json::encode(&found)
         }
         Query::Backlogs => json::encode(&visible_backlogs(services, call).await),
         Query::DeadLetterTopics => {
