@@ -135,7 +135,7 @@ groups:
             The disk is slower than the producers, and a power failure would lose these records. Remove this rule if flush_delay is 0.
       - alert: KlammGroupFallsBehind
         # By time, so that it works for busy and for quiet topics. The group klamm-redrive only stores the progress of redrives.
-        # A group whose consumers are gone alerts for a day.
+        # A group whose consumers are gone alerts for a day. The metric leaves out the topics that a group with members has left.
         expr: >-
           kafka_consumergroup_group_max_lag_seconds{group!="klamm-redrive"} > 300
           and deriv(kafka_consumergroup_group_max_lag_seconds[10m]) > 0

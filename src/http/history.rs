@@ -77,7 +77,7 @@ pub(super) struct History {
     sampled_at: TimestampMs,
     /// The rates of the topics that had traffic in the last hour, since their first traffic.
     topic_rates: HashMap<TopicName, VecDeque<TopicRates>>,
-    /// The lag of each group in records.
+    /// The lag of each group in records, without the topics that its members have left.
     group_lags: HashMap<GroupId, VecDeque<i64>>,
     /// For each group with members, the number of the last samples in a row at which it had some.
     samples_with_members: HashMap<GroupId, usize>,
@@ -158,7 +158,7 @@ impl History {
         let mut before = std::mem::take(&mut self.group_lags);
         for group in groups {
             let mut lags = before.remove(&group.id).unwrap_or_default();
-            push(&mut lags, group.records(None));
+            push(&mut lags, group.in_subscribed_topics().records(None));
             self.group_lags.insert(group.id.clone(), lags);
         }
         let with_members = groups.iter().filter(|group| group.members > 0);

@@ -1,17 +1,17 @@
 //! The lag of this broker's groups in the partitions on this broker, without a request.
 //!
 //! Invariants:
-//! * a partition that a member has counts even without a committed offset, from its first offset;
+//! * a partition that a group reads counts even without a committed offset, from its first offset;
 //! * the timestamp of each first unread record is read from the log only once.
 
 use crate::client::admin::{GroupLag, ONLY_MARKERS, PartitionLag};
-use crate::coordinator::{GroupCoordinator, ListedGroup};
+use crate::coordinator::{GroupCoordinator, GroupState, ListedGroup};
 use crate::partition::{Bound, HostedTopics, Partition, Read, ReadError, ReadOutcome, Replica, Slice};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::types::TimestampType;
 use crate::types::{BrokerId, GroupId, GroupKind, Offset, TimestampMs, TopicPartition};
 use crate::wire::assigned_partitions;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::ops::Range;
 
 /// The transaction markers that are skipped in search of the first unread record.
@@ -36,61 +36,53 @@ impl Lags {
         let mut last = std::mem::take(&mut self.last);
         listed.sort_unstable_by(|a, b| a.id.as_str().cmp(b.id.as_str()));
         let lag = |listed: ListedGroup| {
-            let (members, offsets) = group_offsets(&listed.id, groups)?;
-            let partitions = lags(offsets, &last.remove(&listed.id).unwrap_or_default(), hosted, broker);
-            self.last.insert(listed.id.clone(), partitions.clone());
-            Some(GroupLag { id: listed.id, kind: listed.kind, state: listed.state.into(), members, partitions })
+            let mut group = positions(listed, groups)?;
+            add_lags(&mut group.partitions, &last.remove(&group.id).unwrap_or_default(), hosted, broker);
+            self.last.insert(group.id.clone(), group.partitions.clone());
+            Some(group)
         };
         listed.into_iter().filter_map(lag).collect()
     }
 }
 
-/// The committed offsets of a group; `None` for a partition that only has a member.
-type Offsets = BTreeMap<TopicPartition, Option<Offset>>;
-
-/// The number of members of a group, and its offsets.
-fn group_offsets(id: &GroupId, groups: &GroupCoordinator) -> Option<(usize, Offsets)> {
-    let (members, committed) = groups.summary(id).ok()?;
-    let mut offsets = Offsets::new();
-    for (topic, partitions) in &committed {
+/// The positions of a group, without the offsets of the partitions.
+fn positions(listed: ListedGroup, groups: &GroupCoordinator) -> Option<GroupLag> {
+    let ListedGroup { id, kind, mut state, .. } = listed;
+    let (members, committed) = groups.summary(&id).ok()?;
+    let commits = committed.iter().flat_map(|(topic, partitions)| {
         // In a response to OffsetFetch, a negative offset stands for no commit.
-        for (index, stored) in partitions.iter().filter(|(_, stored)| stored.offset.0 >= 0) {
-            offsets.insert(TopicPartition { topic: topic.clone(), partition: *index }, Some(stored.offset));
-        }
+        let commits = partitions.iter().filter(|(_, stored)| stored.offset.0 >= 0);
+        commits.map(move |(index, stored)| (TopicPartition { topic: topic.clone(), partition: *index }, stored.offset))
+    });
+    let mut assigned = if kind == GroupKind::Streams { groups.partitions_of_tasks(&id) } else { Vec::new() };
+    // The state decides whether the assignment is complete, so both must be from the same moment.
+    if members > 0 || state == GroupState::Stable.name() {
+        let described = groups.describe(&id).ok()??;
+        assigned.extend(described.members.iter().flat_map(|member| assigned_partitions(&member.assignment)));
+        state = described.state;
     }
-    if members > 0
-        && let Ok(Some(group)) = groups.describe(id)
-    {
-        let assigned = group.members.iter().flat_map(|member| assigned_partitions(&member.assignment));
-        let of_tasks = if group.kind == GroupKind::Streams { groups.partitions_of_tasks(id) } else { Vec::new() };
-        for partition in assigned.chain(of_tasks) {
-            offsets.entry(partition).or_insert(None);
-        }
-    }
-    Some((members, offsets))
+    let topics = groups.topics(&id);
+    let group = GroupLag { id, kind, state: state.into(), members, partitions: Vec::new(), may_lack_partitions: false };
+    Some(group.with_positions(commits, assigned.into_iter(), topics.as_ref()))
 }
 
-/// The lag of a group with these offsets. `last` is its previous lag, ordered by partition.
-fn lags(offsets: Offsets, last: &[PartitionLag], hosted: &HostedTopics, broker: BrokerId) -> Vec<PartitionLag> {
+/// Adds the offsets and times of the partitions on this broker. `last` is the group's previous lag. Both are ordered by partition.
+fn add_lags(lags: &mut [PartitionLag], last: &[PartitionLag], hosted: &HostedTopics, broker: BrokerId) {
     let mut last = last.iter().peekable();
-    let mut lags = Vec::with_capacity(offsets.len());
-    for (name, committed) in offsets {
+    for lag in lags {
+        let name = &lag.partition;
+        while last.next_if(|known| known.partition < *name).is_some() {}
+        let known = last.next_if(|known| known.partition == *name);
         let found = hosted.topic(name.topic.as_str()).and_then(|topic| topic.partition(name.partition).ok());
-        while last.next_if(|lag| lag.partition < name).is_some() {}
-        let known = last.next_if(|lag| lag.partition == name);
-        let mut lag = PartitionLag::new(name, committed);
-        if let Some(found) = found {
-            add_offsets(&mut lag, found, broker);
-        }
-        if let (Some(found), Some(unread)) = (found, lag.unread()) {
+        let Some(found) = found else { continue };
+        add_offsets(lag, found, broker);
+        if let Some(unread) = lag.unread() {
             let known =
                 known.filter(|known| known.position() == Some(unread.start)).and_then(|known| known.unread_since);
             lag.unread_since =
                 known.filter(|since| *since != ONLY_MARKERS).or_else(|| unread_since(found, unread.start));
         }
-        lags.push(lag);
     }
-    lags
 }
 
 /// Adds the start and the end of a replica on this broker, unless its high watermark may be far behind the committed records.

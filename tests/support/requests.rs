@@ -29,6 +29,7 @@ use uuid::Uuid;
 
 use super::batch::{self, Stored};
 use super::cluster::routing::{ADDRESSED_NODE, Addresses};
+use super::group_member::{GroupMember, HEARTBEAT};
 use super::raw::Client;
 use super::wait_until;
 
@@ -366,6 +367,16 @@ pub fn new_group(client: &mut Client) -> GroupId {
         client.call(&find, 4).coordinators[0].error_code == 0 && client.call(&fetch, 7).error_code == 0
     });
     group
+}
+
+/// Joins a consumer group as its only member, and waits for the partitions of a topic.
+pub fn join_alone(client: &mut Client, group: &GroupId, topic: &str) -> GroupMember {
+    let mut member = GroupMember::new("member", group, &[topic_name(topic)]);
+    wait_until("the member has its partitions", || {
+        member.apply(&client.call(&member.heartbeat(), HEARTBEAT)).unwrap();
+        !member.partitions.is_empty() && !member.must_report
+    });
+    member
 }
 
 /// Commits an offset for partition 0 without being a member, like an administrator or a consumer that assigns its partitions itself.

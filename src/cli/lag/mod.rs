@@ -43,7 +43,8 @@ delayed ones.
 On standard error, the command says why a group is stuck or gets no records, as far as that is known.
 
 The command exits with 1 if a named group does not exist. Without --watch, it also exits with 1 if a
-leaderless partition makes the result incomplete.
+leaderless partition makes the result incomplete. A lag that is not completely known is shown as `-`,
+and never passes --max.
 
 A group has one of five trends: `caught up`, `shrinking`, `steady`, `growing` or `stalled` (no commits).
 Lag rises between commits, so the command measures it right after a commit, and again after a commit at
@@ -63,7 +64,7 @@ pub(super) struct Arguments {
     /// Show each partition of these groups, instead of a summary of all groups.
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
-    /// Exit with 1 if a group's lag exceeds this limit, such as 1000 or 5min; not checked with --watch.
+    /// Exit with 1 if a group's lag is unknown or exceeds this limit, such as 1000 or 5min; not checked with --watch.
     #[arg(long, value_name = "LIMIT", value_parser = Limit::parse)]
     max: Option<Limit>,
     /// Add the lag in seconds, and do not wait for trends.
@@ -100,19 +101,25 @@ impl Limit {
             .ok_or("expected a number of records, or a time such as 5min")
     }
 
-    /// Describes how a group exceeds the limit, if it does.
-    fn describe_excess(self, group: &Reading) -> Option<String> {
-        let (lag, max) = match self {
-            Limit::Records(max) => (
-                Some(group.records()).filter(|lag| *lag > max).map(|lag| text::plural(lag, "record"))?,
-                max.to_string(),
-            ),
-            Limit::Time(max) => {
-                let lag = Duration::from_secs(group.seconds()?);
-                ((lag > max).then(|| text::compact_duration(lag))?, text::compact_duration(max))
+    /// Says why a group does not pass the check, if it does not. An unknown lag may exceed any limit.
+    fn describe_failure(self, group: &Reading) -> Option<String> {
+        let (excess, max) = match self {
+            Limit::Records(max) => {
+                (group.lag.total().map(|lag| (lag > max).then(|| text::plural(lag, "record"))), max.to_string())
             }
+            Limit::Time(max) => (
+                group.seconds().map(Duration::from_secs).map(|lag| (lag > max).then(|| text::compact_duration(lag))),
+                text::compact_duration(max),
+            ),
         };
-        Some(format!("group {} is {lag} behind, which exceeds the limit of {max}", group.lag.id))
+        let id = &group.lag.id;
+        match excess {
+            Some(excess) => excess.map(|lag| format!("group {id} is {lag} behind, which exceeds the limit of {max}")),
+            None if group.lag.total().is_some() => Some(format!(
+                "the lag of group {id} may exceed the limit of {max}: an unread record has no timestamp; use a limit in records"
+            )),
+            None => Some(format!("the lag of group {id} is unknown, and may exceed the limit of {max}")),
+        }
     }
 }
 
@@ -127,16 +134,14 @@ struct Reading {
 }
 
 impl Reading {
-    fn records(&self) -> i64 {
-        self.lag.records(None)
-    }
-
+    /// The lag in seconds; `None` if a part of it is unknown, or if the times were not added.
     fn seconds(&self) -> Option<u64> {
-        self.lag.partitions.iter().filter_map(|lag| seconds(lag, self.at)).max()
+        let has_times = self.lag.partitions.iter().all(|lag| lag.unread_since.is_some());
+        self.lag.age(self.at).filter(|_| has_times).map(|age| age.as_secs())
     }
 }
 
-/// The samples of all groups.
+/// The samples of the groups whose lag is known.
 struct Trends {
     started: Instant,
     histories: HashMap<GroupId, History>,
@@ -144,13 +149,18 @@ struct Trends {
 
 impl Trends {
     fn add(&mut self, group: &GroupLag) {
+        let group = group.in_subscribed_topics();
+        let Some(lag) = group.total() else {
+            self.histories.remove(&group.id);
+            return;
+        };
         // This number grows with each record that the group finishes.
         let finished = |lag: &PartitionLag| {
             let in_share_group = lag.end.zip(lag.unfinished).map(|(end, unfinished)| end.0 - unfinished);
             in_share_group.or(lag.position().map(|offset| offset.0))
         };
         let committed = group.partitions.iter().filter_map(finished).fold(0, i64::saturating_add);
-        let sample = Sample { at: self.started.elapsed(), committed, lag: group.records(None) };
+        let sample = Sample { at: self.started.elapsed(), committed, lag };
         self.histories.entry(group.id.clone()).or_default().add(sample);
     }
 
@@ -158,7 +168,7 @@ impl Trends {
     async fn measure(&mut self, admin: &Admin, mut names: Vec<GroupId>) -> Result<(), Failure> {
         // With very many groups, a round can take longer than a history lasts.
         while self.started.elapsed() < 3 * MEASURING_TIME_MAX {
-            names.retain(|name| self.histories[name].trend().is_none());
+            names.retain(|name| self.histories.get(name).is_some_and(|history| history.trend().is_none()));
             if names.is_empty() {
                 break;
             }
@@ -171,7 +181,8 @@ impl Trends {
     }
 
     fn describe(&self, group: &str) -> String {
-        self.histories[group].trend().map_or_else(|| "measuring".to_owned(), |trend| trend.describe())
+        let Some(history) = self.histories.get(group) else { return "unknown".to_owned() };
+        history.trend().map_or_else(|| "measuring".to_owned(), |trend| trend.describe())
     }
 }
 
@@ -207,11 +218,11 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
             if arguments.output.is_for_people() && !arguments.trend && !arguments.seconds && arguments.max.is_none() {
                 follow_up(&admin, &all, &mut trends).await?;
             }
-            let excesses: Vec<String> = all.iter().filter_map(|group| arguments.max?.describe_excess(group)).collect();
-            excesses.iter().for_each(|excess| eprintln!("klamm: {}", printable(excess)));
+            let failures: Vec<String> = all.iter().filter_map(|group| arguments.max?.describe_failure(group)).collect();
+            failures.iter().for_each(|failure| eprintln!("klamm: {}", printable(failure)));
             let is_complete =
                 has_all_groups && !all.iter().flat_map(|group| &group.lag.partitions).any(PartitionLag::is_offline);
-            return Ok(if is_complete && excesses.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) });
+            return Ok(if is_complete && failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) });
         }
     })
 }
@@ -259,7 +270,7 @@ async fn read(admin: &Admin, arguments: &Arguments) -> Result<Vec<Reading>, Fail
         }
         all.push(Reading { described, lag, remarks, at, statuses });
     }
-    all.sort_by_key(|group| std::cmp::Reverse(group.records()));
+    all.sort_by_key(|group| std::cmp::Reverse(group.lag.records(None)));
     if arguments.output.is_for_people() && !arguments.asks_for_seconds() {
         add_times_if_allowed(admin, all.iter_mut().map(|group| &mut group.lag).collect()).await?;
     }
@@ -278,7 +289,7 @@ fn table(arguments: &Arguments, all: &[Reading], trends: &Trends) -> Table {
     for group in all {
         let name = group.lag.id.as_str();
         if arguments.groups.is_empty() {
-            table.row(cells![name, group.records(), group.lag.partitions.len()]);
+            table.row(cells![name, group.lag.total(), group.lag.partitions.len()]);
             rows.push((name, group.seconds()));
             statuses.push(group.statuses.values().collect());
             continue;
@@ -314,7 +325,7 @@ fn table(arguments: &Arguments, all: &[Reading], trends: &Trends) -> Table {
     if is_for_people && (arguments.trend || arguments.watch) {
         table.column("trend", rows.iter().map(|(name, _)| trends.describe(name).into()));
     } else if arguments.trend {
-        let row_trends = || rows.iter().map(|(name, _)| trends.histories[*name].trend());
+        let row_trends = || rows.iter().map(|(name, _)| trends.histories.get(*name).and_then(History::trend));
         table.column("trend", row_trends().map(|trend| trend.map(|trend| trend.direction.name()).into()));
         let rounded = |rate: f64| (rate * 10.0).round() / 10.0;
         table.column(

@@ -3,14 +3,18 @@
 use super::{Admin, by_topic, follow_moves, is_transient};
 use crate::types::GroupId;
 use crate::wire::ErrorCode;
+use crate::wire::extensions::{GROUP_TOPICS_TAG, GroupTopics, json};
 use crate::{Destination, Error, Partition, Refused, check, text, topic_name};
+use bytes::Bytes;
 use futures_util::future::join_all;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use kafka_protocol::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
-use kafka_protocol::messages::{self, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest};
+use kafka_protocol::messages::{
+    self, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetFetchResponse,
+};
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, HashMap};
 
@@ -143,25 +147,29 @@ impl Admin {
         ids: &[GroupId],
     ) -> Result<HashMap<GroupId, Commits>, Error> {
         let response = self.ask(coordinator, |version| fetch_request(ids, version)).await?;
-        check(response.error_code, None, format!("group {}", ids[0]))?;
-        let mut groups: HashMap<GroupId, Commits> = HashMap::new();
-        for topic in response.topics {
-            let commits = groups.entry(ids[0].clone()).or_default();
-            for found in topic.partitions {
-                commits.extend(commit(&topic.name, found.partition_index, found.committed_offset, found.metadata));
+        read_commits(response, &ids[0])
+    }
+
+    /// Like [`fetch_commits`](Admin::fetch_commits), with the topics of those groups for which the coordinator reports them.
+    pub(super) async fn fetch_commits_and_topics(
+        &self,
+        coordinator: Destination<'_>,
+        ids: &[GroupId],
+    ) -> Result<(HashMap<GroupId, Commits>, HashMap<GroupId, GroupTopics>), Error> {
+        let request = |version| {
+            let mut request = fetch_request(ids, version);
+            for group in &mut request.groups {
+                group.unknown_tagged_fields.insert(GROUP_TOPICS_TAG, Bytes::new());
             }
-        }
-        for group in response.groups {
-            let id = GroupId::from(group.group_id.as_str());
-            check(group.error_code, None, format!("group {id}"))?;
-            let commits = groups.entry(id).or_default();
-            for topic in group.topics {
-                for found in topic.partitions {
-                    commits.extend(commit(&topic.name, found.partition_index, found.committed_offset, found.metadata));
-                }
-            }
-        }
-        Ok(groups)
+            request
+        };
+        let response = self.ask(coordinator, request).await?;
+        let topics = response.groups.iter().filter_map(|group| {
+            let topics = json::decode(&group.unknown_tagged_fields, GROUP_TOPICS_TAG)?;
+            Some((GroupId::from(group.group_id.as_str()), topics))
+        });
+        let topics: HashMap<GroupId, GroupTopics> = topics.collect();
+        Ok((read_commits(response, &ids[0])?, topics))
     }
 
     /// Commits offsets for a group.
@@ -231,6 +239,29 @@ fn fetch_request(ids: &[GroupId], version: i16) -> OffsetFetchRequest {
     }
     let group = |id| OffsetFetchRequestGroup::default().with_group_id(wire_id(id)).with_topics(None);
     OffsetFetchRequest::default().with_groups(ids.iter().map(group).collect())
+}
+
+/// The commits of each group. An old response names no group, and has those of the `first` one that was requested.
+fn read_commits(response: OffsetFetchResponse, first: &GroupId) -> Result<HashMap<GroupId, Commits>, Error> {
+    check(response.error_code, None, format!("group {first}"))?;
+    let mut groups: HashMap<GroupId, Commits> = HashMap::new();
+    for topic in response.topics {
+        let commits = groups.entry(first.clone()).or_default();
+        for found in topic.partitions {
+            commits.extend(commit(&topic.name, found.partition_index, found.committed_offset, found.metadata));
+        }
+    }
+    for group in response.groups {
+        let id = GroupId::from(group.group_id.as_str());
+        check(group.error_code, None, format!("group {id}"))?;
+        let commits = groups.entry(id).or_default();
+        for topic in group.topics {
+            for found in topic.partitions {
+                commits.extend(commit(&topic.name, found.partition_index, found.committed_offset, found.metadata));
+            }
+        }
+    }
+    Ok(groups)
 }
 
 /// An entry of [`Commits`]; `None` if the partition has no committed offset.

@@ -12,7 +12,7 @@ use kafka_protocol::messages::{
 use std::collections::BTreeMap;
 
 /// The state that old brokers return for a group that does not exist or does not use the classic protocol.
-const DEAD: &str = "Dead";
+pub(super) const DEAD: &str = "Dead";
 
 /// A group in a list.
 pub struct ListedGroup {

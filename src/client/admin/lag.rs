@@ -1,15 +1,17 @@
 //! The lag of groups, in records and in time.
 //!
-//! Invariant: a partition that a consumer has counts even without a committed offset, from its first offset.
+//! Invariants:
+//! * a partition that a group reads counts even without a committed offset, from its first offset;
+//! * [`GroupLag::total`] and [`GroupLag::age`] are unknown rather than too low.
 
-use super::committed::Commits;
-use super::groups::Group;
+use super::groups::{DEAD, Group};
 use super::offsets::OffsetSpec;
 use super::share_groups::SharePosition;
-use super::{Admin, follow_moves, partition_key, topic_partition, topics_of};
+use super::{Admin, follow_moves, is_transient, partition_key, topic_partition, topics_of};
 use crate::types::{GroupId, GroupKind, Offset, TimestampMs, TopicName, TopicPartition};
+use crate::wire::extensions::GroupTopics;
 use crate::{Destination, Error, Isolation, Partition};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -18,6 +20,7 @@ use tokio::time::timeout;
 pub const ONLY_MARKERS: TimestampMs = TimestampMs(i64::MAX);
 /// A broker may wait for a share coordinator that is down. After this time, the positions of its share groups are unknown.
 const SHARE_POSITIONS_TIMEOUT: Duration = Duration::from_secs(1);
+const STABLE: &str = "Stable";
 
 /// A group and its lag.
 #[derive(Clone, Debug)]
@@ -26,8 +29,10 @@ pub struct GroupLag {
     pub kind: GroupKind,
     pub state: String,
     pub members: usize,
-    /// The partitions with a committed offset or a consumer, or those of a share group, ordered by topic and partition.
+    /// The partitions that the group reads or has a committed offset in, or those of a share group, ordered by topic and partition.
     pub partitions: Vec<PartitionLag>,
+    /// Whether the group may read partitions that are missing, because they have no commit and its assignment is unknown.
+    pub may_lack_partitions: bool,
 }
 
 /// The position of a group in a partition, and its lag.
@@ -47,6 +52,8 @@ pub struct PartitionLag {
     /// False also for a partition that was deleted, or that the user may not describe. True also if it has a leader, but the partition
     /// that stores the share group's position has none.
     pub is_leaderless: bool,
+    /// Whether the group has members, and none of them subscribes to this topic any more.
+    pub is_unsubscribed: bool,
 }
 
 impl PartitionLag {
@@ -60,6 +67,7 @@ impl PartitionLag {
             unfinished: None,
             unread_since: None,
             is_leaderless: false,
+            is_unsubscribed: false,
         }
     }
 
@@ -99,7 +107,26 @@ impl PartitionLag {
 }
 
 impl GroupLag {
-    /// The lag in records, of all partitions or of those of one topic.
+    /// The lag in records; `None` if a part of it is unknown.
+    pub fn total(&self) -> Option<i64> {
+        (!self.may_lack_partitions && self.unknown_partitions() == 0).then(|| self.records(None))
+    }
+
+    /// The age of the oldest unread record; `None` if an older one may exist.
+    pub fn age(&self, now: TimestampMs) -> Option<Duration> {
+        let oldest = self.partitions.iter().try_fold(Duration::ZERO, |oldest, lag| Some(oldest.max(lag.time(now)?)));
+        oldest.filter(|_| !self.may_lack_partitions)
+    }
+
+    /// The lag without the topics that the members have left. Nobody is meant to read those, so the group does not fall behind in them.
+    #[must_use]
+    pub fn in_subscribed_topics(&self) -> GroupLag {
+        let mut subscribed = self.clone();
+        subscribed.partitions.retain(|lag| !lag.is_unsubscribed);
+        subscribed
+    }
+
+    /// The known part of the lag in records, of all partitions or of those of one topic.
     pub fn records(&self, topic: Option<&TopicName>) -> i64 {
         let wanted = self.partitions.iter().filter(|lag| topic.is_none_or(|topic| lag.partition.topic == *topic));
         wanted.filter_map(PartitionLag::records).sum()
@@ -115,24 +142,42 @@ impl GroupLag {
         self.partitions.iter().filter(|lag| lag.committed.is_none() && lag.unread().is_some()).count()
     }
 
-    /// Whether the members of a classic group are waiting for their partitions. Those without a committed offset are then missing.
+    /// Whether the members of a classic group are waiting for their partitions.
     pub fn is_rebalancing(&self) -> bool {
         matches!(self.state.as_str(), "PreparingRebalance" | "CompletingRebalance")
     }
 
-    /// The lag in time: the maximum over all partitions.
+    /// The known part of the lag in time: the maximum over the partitions that have one.
     pub fn time(&self, now: TimestampMs) -> Option<Duration> {
         self.partitions.iter().filter_map(|lag| lag.time(now)).max()
     }
 
-    /// The positions of a group that commits offsets, without the offsets of the partitions.
-    fn from_commits(group: &Group, commits: &Commits) -> GroupLag {
-        let assigned = group.members.iter().flat_map(|member| &member.partitions);
-        let mut offsets: BTreeMap<TopicPartition, Option<Offset>> = assigned.map(|name| (name.clone(), None)).collect();
-        for ((topic, index), (offset, _)) in commits {
-            offsets.extend(topic_partition(topic, *index).map(|name| (name, Some(Offset(*offset)))));
-        }
-        GroupLag::new(group, offsets.into_iter().map(|(name, offset)| PartitionLag::new(name, offset)).collect())
+    /// Sets the positions of a group that commits offsets, without the offsets of the partitions.
+    ///
+    /// The assignment is complete only while the group is stable. At other times, all partitions of `topics` count. Only Klamm's
+    /// coordinators report those.
+    #[must_use]
+    pub fn with_positions(
+        self,
+        commits: impl Iterator<Item = (TopicPartition, Offset)>,
+        assigned: impl Iterator<Item = TopicPartition>,
+        topics: Option<&GroupTopics>,
+    ) -> GroupLag {
+        let is_stable = self.state == STABLE;
+        let subscribed = topics.filter(|_| !is_stable).into_iter().flat_map(partitions_of);
+        let mut offsets = BTreeMap::from_iter(assigned.chain(subscribed).map(|name| (name, None)));
+        let mut read = BTreeSet::from_iter(offsets.keys().map(|name| name.topic.clone()));
+        read.extend(topics.into_iter().flat_map(GroupTopics::keys).filter_map(|topic| TopicName::new(topic).ok()));
+        offsets.extend(commits.map(|(name, offset)| (name, Some(offset))));
+        let has_subscription = self.members > 0 && (is_stable || topics.is_some()) && !read.is_empty();
+        let position = |(name, offset): (TopicPartition, Option<Offset>)| PartitionLag {
+            is_unsubscribed: has_subscription && !read.contains(&name.topic),
+            ..PartitionLag::new(name, offset)
+        };
+        // An empty group without a commit may belong to a service that is down between two crashes.
+        let lacks_assignment = if self.members > 0 { !is_stable } else { self.state != DEAD && offsets.is_empty() };
+        let partitions = offsets.into_iter().map(position).collect();
+        GroupLag { partitions, may_lack_partitions: lacks_assignment && topics.is_none(), ..self }
     }
 
     /// The positions of a share group, without the offsets of the partitions.
@@ -147,8 +192,14 @@ impl GroupLag {
 
     fn new(group: &Group, partitions: Vec<PartitionLag>) -> GroupLag {
         let members = group.members.len();
-        GroupLag { id: group.id.clone(), kind: group.kind, state: group.state.clone(), members, partitions }
+        let state = group.state.clone();
+        GroupLag { id: group.id.clone(), kind: group.kind, state, members, partitions, may_lack_partitions: false }
     }
+}
+
+/// All partitions of these topics.
+fn partitions_of(topics: &GroupTopics) -> impl Iterator<Item = TopicPartition> {
+    topics.iter().flat_map(|(topic, count)| (0..).take(*count).filter_map(move |index| topic_partition(topic, index)))
 }
 
 impl Admin {
@@ -180,7 +231,8 @@ impl Admin {
         let id = group.id.as_str();
         Ok(match group.kind {
             GroupKind::Classic | GroupKind::Consumer | GroupKind::Streams => {
-                GroupLag::from_commits(group, &self.committed_with_metadata(id).await?)
+                let fetch = || self.committed_positions(Destination::Group(id), std::slice::from_ref(group));
+                self.router.retry(fetch, is_transient).await?.remove(0)
             }
             GroupKind::Share => GroupLag::from_share_positions(group, self.share_positions(id).await?),
         })
@@ -212,16 +264,32 @@ impl Admin {
     pub async fn positions_at(&self, coordinator: i32, groups: &[Group]) -> Result<Vec<GroupLag>, Error> {
         let Some(first) = groups.first() else { return Ok(Vec::new()) };
         let coordinator = Destination::Broker(coordinator);
-        let ids: Vec<GroupId> = groups.iter().map(|group| group.id.clone()).collect();
         if first.kind != GroupKind::Share {
-            let mut commits = self.fetch_commits(coordinator, &ids).await?;
-            let lag = |group: &Group| GroupLag::from_commits(group, &commits.remove(&group.id).unwrap_or_default());
-            return Ok(groups.iter().map(lag).collect());
+            return self.committed_positions(coordinator, groups).await;
         }
+        let ids: Vec<GroupId> = groups.iter().map(|group| group.id.clone()).collect();
         let fetched = timeout(SHARE_POSITIONS_TIMEOUT, self.fetch_share_positions(coordinator, &ids)).await;
         let mut positions = fetched.ok().transpose()?.unwrap_or_default();
         let lag = |group: &Group| {
             GroupLag::from_share_positions(group, positions.remove(&group.id).unwrap_or_default().partitions)
+        };
+        Ok(groups.iter().map(lag).collect())
+    }
+
+    /// The positions of at least one group that commits offsets, with one request.
+    async fn committed_positions(
+        &self,
+        coordinator: Destination<'_>,
+        groups: &[Group],
+    ) -> Result<Vec<GroupLag>, Error> {
+        let ids: Vec<GroupId> = groups.iter().map(|group| group.id.clone()).collect();
+        let (mut commits, topics) = self.fetch_commits_and_topics(coordinator, &ids).await?;
+        let lag = |group: &Group| {
+            let commits = commits.remove(&group.id).unwrap_or_default().into_iter();
+            let commits = commits
+                .filter_map(|((topic, index), (offset, _))| Some((topic_partition(&topic, index)?, Offset(offset))));
+            let assigned = group.members.iter().flat_map(|member| member.partitions.iter().cloned());
+            GroupLag::new(group, Vec::new()).with_positions(commits, assigned, topics.get(&group.id))
         };
         Ok(groups.iter().map(lag).collect())
     }
@@ -290,5 +358,41 @@ mod tests {
         assert_eq!(pending(1, Some(3)), Some(Offset(1)..Offset(5)));
         assert_eq!(pending(10, Some(0)), None);
         assert_eq!(pending(10, None), None);
+    }
+
+    /// A group that has read all of `committed`, as Apache Kafka describes it. Each topic has one partition with five records.
+    fn without_topics(state: &str, members: usize, committed: &[&str], assigned: &[&str]) -> GroupLag {
+        let name = |topic: &&str| topic_partition(topic, 0).unwrap();
+        let group = GroupLag {
+            id: "g".into(),
+            kind: GroupKind::Classic,
+            state: state.into(),
+            members,
+            partitions: Vec::new(),
+            may_lack_partitions: false,
+        };
+        let commits = committed.iter().map(|topic| (name(topic), Offset(5)));
+        let mut group = group.with_positions(commits, assigned.iter().map(name), None);
+        for lag in &mut group.partitions {
+            (lag.start, lag.end) = (Some(Offset::ZERO), Some(Offset(5)));
+        }
+        group
+    }
+
+    #[test]
+    fn without_the_topics_of_a_group_its_lag_is_known_only_if_it_is_stable_or_empty_with_commits() {
+        assert_eq!(without_topics("Stable", 1, &["a"], &["a", "b"]).total(), Some(5));
+        assert_eq!(without_topics("Empty", 0, &["a"], &[]).total(), Some(0));
+        assert_eq!(without_topics("Empty", 0, &[], &[]).total(), None);
+        for state in ["PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"] {
+            let group = without_topics(state, 1, &["a"], &[]);
+            assert_eq!((group.total(), group.age(TimestampMs(0))), (None, None), "{state}");
+        }
+    }
+
+    #[test]
+    fn only_a_complete_assignment_shows_that_a_topic_was_left() {
+        let subscribed = |state| without_topics(state, 1, &["a", "b"], &["b"]).in_subscribed_topics().partitions.len();
+        assert_eq!(["Stable", "Reconciling"].map(subscribed), [1, 2]);
     }
 }

@@ -6,6 +6,7 @@ use super::shard::{Groups, ListedGroup};
 use super::{DescribedGroup, Group};
 use crate::share::StateStore;
 use crate::types::{GroupId, TopicPartition};
+use crate::wire::extensions::GroupTopics;
 use crate::{GroupCoordinator, GroupError};
 use std::collections::{BTreeMap, HashSet};
 
@@ -41,6 +42,13 @@ impl GroupCoordinator {
                 self.without_deleted_topics(shard.all_replicated_offsets(group, high_watermark)),
             )
         })
+    }
+
+    /// The topics that the members of a group subscribe to, or that its last members did a short time ago. `None` if they are unknown.
+    pub fn topics(&self, group: &GroupId) -> Option<GroupTopics> {
+        let image = self.images.load();
+        let now = self.runtime.now();
+        self.read(group, |shard, _| shard.topics(group, &image, now, || self.lost_member(group).is_some())).ok()?
     }
 
     /// Whether and why a group rebalances again and again.

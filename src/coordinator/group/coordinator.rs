@@ -115,6 +115,7 @@ impl GroupCoordinator {
                 append: None,
                 removed: Vec::new(),
             };
+            shard.update_last_topics(group, image);
             let CoordinatorResult { records, reply, completion } = decide(shard, &cx, &mut classic_cx)?;
             classic_cx.removed.iter().for_each(|(member, why)| self.history.record_departure(group, member, why));
             let appended = log.append_and_apply(shard, records, Writer::Coordinator);

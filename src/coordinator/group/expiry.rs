@@ -74,7 +74,10 @@ impl GroupCoordinator {
             for group in ids {
                 // After a failure, the next check tries again.
                 let _ = self.append_each(slot, |shard| shard.reconcile_topics(&group, &self.images.load()));
-                let expire = |shard: &mut Groups, _| shard.expire_offsets(&group, now, retention);
+                let expire = |shard: &mut Groups, current| {
+                    shard.expire_last_topics(&group, current, || self.lost_member(&group).is_some());
+                    shard.expire_offsets(&group, now, retention)
+                };
                 let expired = self.runtime.update(slot, None, expire);
                 if let Ok(Done { value: count @ 1.., .. }) = expired {
                     debug!(%group, offsets = count, "deleted the expired offsets of a group");

@@ -3,7 +3,7 @@
 //! Invariants:
 //! * There is no I/O. An operation returns records, and [`apply`](Shard::apply) changes the state when they are in the log.
 //! * Replaying the log restores the state that wrote it.
-//! * Only the files `*_groups.rs`, which have the requests of one kind each, look inside a [`Group`].
+//! * Only `subscriptions.rs` and the files `*_groups.rs`, which have the requests of one kind each, look inside a [`Group`].
 //! * Every group has a record or an offset. An empty group without offsets ends with a tombstone.
 //!
 //! Called by [`GroupCoordinator`](crate::GroupCoordinator), under the shard's lock.
@@ -27,6 +27,7 @@ use crate::types::{
     GroupId, GroupKind, OFFSETS_TOPIC, Offset, PartitionIndex, ProducerId, TimestampMs, TopicName, TopicPartition,
 };
 use std::collections::HashMap;
+use subscriptions::LastTopics;
 use tokio::time::Instant;
 
 mod commits;
@@ -36,6 +37,7 @@ mod members;
 pub mod mirrored;
 mod share_groups;
 mod streams_groups;
+mod subscriptions;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -56,6 +58,7 @@ struct Entry {
     /// When a record other than an offset was last written. For a group without members, that is when the last one left.
     changed_at: TimestampMs,
     activity: Activity,
+    last_topics: LastTopics,
 }
 
 /// The outcome for each offset or member of a request.
@@ -115,6 +118,7 @@ impl Entry {
         self.group.apply(record, now.instant);
         self.changed_at = now.time;
         self.activity.record(now.time);
+        self.last_topics.invalidate();
     }
 
     /// Ends the group's timer if its time has come. Returns whether the group is due.
@@ -212,7 +216,12 @@ impl Groups {
                 entry.activity.record(committed.committed_at);
                 Some(entry)
             }
-            None => self.groups.get_mut(&group),
+            None => {
+                let mut entry = self.groups.get_mut(&group);
+                // Offsets are deleted only in topics that the group no longer reads.
+                entry.iter_mut().for_each(|entry| entry.last_topics.remove(&key.topic));
+                entry
+            }
         };
         let before = entry.and_then(|entry| entry.offsets.apply(&key.topic, partition, committed));
         self.unreplicated.push(group, key, before);
@@ -226,6 +235,7 @@ impl Groups {
             timer: None,
             changed_at: TimestampMs::NONE,
             activity: Activity::NONE,
+            last_topics: LastTopics::default(),
         };
         self.groups.entry(id.clone()).or_insert_with(new)
     }

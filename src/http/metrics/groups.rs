@@ -40,14 +40,17 @@ pub(super) fn write(
     page.untyped(&name("current_offset_sum"), "The sum of a group's committed offsets in a topic", offsets)?;
     let lags = by_topic(groups, |lag| lag.records().unwrap_or(0));
     page.untyped(&name("lag_sum"), "The lag of a group in a topic, in records", lags)?;
-    let lags = groups.iter().filter_map(|group| Some(([("group", group.id.as_str())], group.time(now)?.as_secs_f64())));
-    page.gauges(&name("group_max_lag_seconds"), "The age of the oldest unread record of a group", lags)?;
+    let lags = groups.iter().filter_map(|group| {
+        Some(([("group", group.id.as_str())], group.in_subscribed_topics().time(now)?.as_secs_f64()))
+    });
+    let help = "The age of the oldest unread record of a group, without the topics that its members have left";
+    page.gauges(&name("group_max_lag_seconds"), help, lags)?;
     let unknown = groups.iter().map(|group| ([("consumergroup", group.id.as_str())], group.unknown_partitions()));
     let help = "Partitions not included in a group's lag, for example because this broker has no in-sync replica";
     page.gauges("klamm_consumergroup_unknown_partitions", help, unknown)?;
     let uncommitted =
         groups.iter().map(|group| ([("consumergroup", group.id.as_str())], group.uncommitted_partitions()));
-    let help = "Partitions whose lag counts from their first offset, because their member has not committed";
+    let help = "Partitions whose lag counts from their first offset, because the group has not committed";
     page.gauges("klamm_consumergroup_uncommitted_partitions", help, uncommitted)?;
     let members = groups.iter().map(|group| ([("consumergroup", group.id.as_str())], group.members));
     page.gauges(&name("members"), "Members of a group", members)?;

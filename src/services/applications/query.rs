@@ -160,6 +160,7 @@ pub struct Origin {
 impl Backlog {
     /// `None` if the lag is ordinary. `is_growing` is `None` if that is unknown.
     pub fn new(lag: &GroupLag, is_growing: Option<bool>, now: TimestampMs) -> Option<Backlog> {
+        let lag = lag.in_subscribed_topics();
         let age_ms = Some(lag.time(now)?.as_millis() as u64).filter(|age_ms| *age_ms > BEHIND_MS)?;
         let is_reported = if lag.members == 0 {
             age_ms > ABANDONED_MS

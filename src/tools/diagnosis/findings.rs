@@ -163,7 +163,14 @@ mod tests {
         let unread_since = Some(TimestampMs(NOW.0 - behind.as_millis() as i64));
         let lag =
             PartitionLag { end: Some(Offset(1203)), unread_since, ..PartitionLag::new(partition, Some(Offset(3))) };
-        GroupLag { id: id.into(), kind: GroupKind::Classic, state: "Stable".into(), members, partitions: vec![lag] }
+        GroupLag {
+            id: id.into(),
+            kind: GroupKind::Classic,
+            state: "Stable".into(),
+            members,
+            partitions: vec![lag],
+            may_lack_partitions: false,
+        }
     }
 
     fn lagging_groups(groups: &[GroupLag], grows: impl Fn(&GroupId) -> Option<bool>) -> Vec<Finding> {

@@ -91,13 +91,14 @@ impl Case<'_> {
         let has_records = |lag: &&PartitionLag| lag.unread().is_some() && lag.unread_since != Some(ONLY_MARKERS);
         let behind = Vec::from_iter(lag.partitions.iter().filter(has_records));
         let orphans = behind.iter().filter(|lag| !self.assigned.contains(&partition_key(&lag.partition))).count();
-        Some(if lag.is_rebalancing() {
-            Remark::new(
-                "rebalancing",
-                Weight::Warning,
-                "is rebalancing; until that is complete, its lag omits partitions without a commit",
-                "",
-            )
+        Some(if lag.may_lack_partitions {
+            let fact = format!(
+                "has an unknown lag, because its coordinator names no assignment in state {}",
+                name(&lag.state)
+            );
+            Remark::new("unknown_lag", Weight::Warning, fact, "Partitions without a commit are missing.")
+        } else if lag.is_rebalancing() {
+            Remark::new("rebalancing", Weight::Warning, "is rebalancing", "")
         } else if beyond > 0 {
             let fact = format!("is beyond the end of {}, as after a loss of records", counted(beyond, "partition"));
             Remark::new("beyond_end", Weight::Warning, fact, "The lag there omits new records.")

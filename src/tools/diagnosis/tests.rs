@@ -13,7 +13,8 @@ fn diagnosis(id: &str, committed: i64, add: impl FnOnce(&mut Facts<'_>)) -> Vec<
     let (kind, state) = (GroupKind::Classic, "Stable".to_owned());
     let partitions =
         vec![PartitionLag { end: Some(Offset(5)), ..PartitionLag::new(partition, Some(Offset(committed))) }];
-    let lag = GroupLag { id: id.into(), kind, state: state.clone(), members: 1, partitions };
+    let lag =
+        GroupLag { id: id.into(), kind, state: state.clone(), members: 1, partitions, may_lack_partitions: false };
     let (assignor, tasks, topics) = (String::new(), Vec::new(), Vec::new());
     let group = Group { id: id.into(), kind, state, assignor, members, tasks, topics, obstacle: None };
     let mut facts = Facts::new(&group, &lag);

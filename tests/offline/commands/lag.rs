@@ -2,11 +2,10 @@
 
 use crate::support::broker::Broker;
 use crate::support::console;
-use crate::support::group_member::GroupMember;
 use crate::support::programs::shell::Shell;
 use crate::support::programs::tasks::{QUICK_GROUPS, check_seconds, export_and_import};
 use crate::support::raw::Client;
-use crate::support::requests::{new_group, subscription, text, topic_name};
+use crate::support::requests::{join_alone, new_group, subscription, text, topic_name};
 use crate::support::wait_until;
 use bytes::Bytes;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
@@ -41,11 +40,7 @@ fn a_member_that_has_not_committed_has_a_lag_and_prevents_a_reset() {
     shell.output("klamm topic create t -p 3; for p in 0 1; do seq 9 | klamm produce t -p $p; done");
     shell.output("klamm topic trim t -p 1 --before 2 -y; klamm group seek stuck -t t:0 --to 8 -y");
     let mut client = Client::connect(broker.address());
-    let mut member = GroupMember::new("member", &GroupId(text("stuck")), &[topic_name("t")]);
-    wait_until("the member has its partitions", || {
-        member.apply(&client.call(&member.heartbeat(), 1)).unwrap();
-        !member.partitions.is_empty() && !member.must_report
-    });
+    join_alone(&mut client, &GroupId(text("stuck")), "t");
     for rows in [shell.json("klamm lag stuck"), shell.json("klamm group describe stuck")["partitions"].clone()] {
         let found = [0, 1, 2].map(|row: usize| (rows[row]["committed"].as_i64(), rows[row]["lag"].as_i64()));
         assert_eq!(found, [(Some(8), Some(1)), (None, Some(7)), (None, Some(0))]);

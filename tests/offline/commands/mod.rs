@@ -20,5 +20,6 @@ mod start_topics;
 mod streams_groups;
 mod tokens;
 mod transactions;
+mod unknown_lag;
 mod unreachable;
 mod writing;

@@ -95,7 +95,8 @@ fn a_groups_lag_includes_other_brokers_or_says_that_it_cannot() {
 
     other.stop();
     wait_until("a partition is unknown", || cluster.local.json("/groups")["groups"][0]["unknown_partitions"] == 1);
-    assert!(cluster.local.get("/groups").1.contains("at least 1"));
+    let group = &cluster.local.json("/groups")["groups"][0];
+    assert_eq!(json!([group["id"], group["lag"], group["lag_seconds"]]), json!(["g", null, null]));
 }
 
 #[test]

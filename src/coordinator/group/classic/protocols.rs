@@ -4,7 +4,7 @@ use super::member::Member;
 use super::{CONSUMERS, ClassicGroup, GroupState, JoinRequest};
 use crate::types::MemberId;
 use crate::wire::subscription_topics;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 impl ClassicGroup {
@@ -45,6 +45,15 @@ impl ClassicGroup {
         let topics = |member: &Member| subscription_topics(&member.metadata(Some(protocol)));
         let by_member: Option<Vec<Vec<String>>> = self.members.values().map(topics).collect();
         Some(by_member?.into_iter().flatten().collect())
+    }
+
+    /// The same, also during a rebalance. A consumer names its topics in each of its protocols, so this needs no selected one.
+    pub(crate) fn topics_of_members(&self) -> Option<BTreeSet<String>> {
+        let mut topics = BTreeSet::new();
+        for member in self.members.values() {
+            topics.extend(subscription_topics(&member.protocols.first()?.metadata)?);
+        }
+        Some(topics)
     }
 }
 

@@ -163,6 +163,12 @@ impl ConsumerGroup {
             || self.variant.expressions.values().any(|resolved| resolved.topics.contains(topic))
     }
 
+    /// The topics that members subscribe to. One may be repeated.
+    pub(super) fn topics_of_members(&self) -> impl Iterator<Item = &str> {
+        let matched = self.variant.expressions.values().flat_map(|resolved| &resolved.topics);
+        self.variant.topics.keys().chain(matched).map(|topic| &**topic)
+    }
+
     /// Tombstones for all records of a group without members.
     pub(super) fn tombstones(&self) -> Vec<ConsumerGroupRecord> {
         let mut records: Vec<ConsumerGroupRecord> = self

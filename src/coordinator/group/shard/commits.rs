@@ -209,7 +209,8 @@ impl Groups {
             expires
         });
         let expired = records.len();
-        if left == 0 && group.is_deletable() && self.pending.partitions(id).next().is_none() {
+        let is_unused = left == 0 && group.is_deletable() && entry.last_topics.is_empty();
+        if is_unused && self.pending.partitions(id).next().is_none() {
             records.extend(group.tombstones(id));
         }
         Ok(CoordinatorResult::new(records, expired))

@@ -8,6 +8,7 @@ use super::topics::ConfiguredTopology;
 use super::topology::{Subtopology, Topology};
 use crate::metadata::ClusterImage;
 use crate::types::{MemberEpoch, MemberId, TopicName, TopicPartition};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A streams group as StreamsGroupDescribe shows it.
@@ -85,6 +86,11 @@ impl StreamsGroup {
             obstacle,
             members: self.members.iter().map(|(id, member)| describe_member(id, member)).collect(),
         }
+    }
+
+    /// The topics that the topology reads; `None` if it is invalid.
+    pub fn input_topics(&self, image: &ClusterImage) -> Option<BTreeSet<String>> {
+        Some(self.configured(image).ok()?.readers.keys().map(ToString::to_string).collect())
     }
 
     /// The partitions that the active tasks of all members read.

@@ -130,7 +130,9 @@ fn select(request: &PageRequest, group: &GroupLag, target: Position) -> Result<B
     let topic = request.param("topic").trim();
     let index = request.param("partition");
     let image = request.services().image();
-    let known = group.partitions.iter().map(|lag| partition_key(&lag.partition));
+    // For a while, the lag of an empty group also has the partitions of its last members. A reset must not depend on that time.
+    let known = group.partitions.iter().filter(|lag| lag.committed.is_some() || group.members > 0);
+    let known = known.map(|lag| partition_key(&lag.partition));
     let known = BTreeSet::from_iter(known.filter(|(name, _)| topic.is_empty() || name == topic));
     let mut selected: BTreeSet<Partition> = if !topic.is_empty() && (known.is_empty() || !index.is_empty()) {
         let found = topics::find(request, topic, Operation::Describe).map_err(|error| error.in_field("topic"))?;

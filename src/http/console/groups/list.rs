@@ -37,7 +37,7 @@ pub(super) fn build(request: &PageRequest) -> Result<Groups, HttpError> {
     sort.apply(&mut groups, |a, b| match sort.key {
         "state" => a.state.cmp(&b.state),
         "members" => a.members.cmp(&b.members),
-        "lag" => a.lag.cmp(&b.lag),
+        "lag" => a.known_lag.cmp(&b.known_lag),
         "behind" => a.lag_seconds.unwrap_or(0.0).total_cmp(&b.lag_seconds.unwrap_or(0.0)),
         _ => a.id.cmp(&b.id),
     });

@@ -19,13 +19,16 @@ pub(in crate::console) struct GroupRow {
     pub(super) kind: &'static str,
     pub(super) state: String,
     pub(super) members: usize,
-    /// Unread records.
-    pub(in crate::console) lag: i64,
-    /// The partitions that `lag` lacks, because they are unavailable.
+    /// Unread records; `None` if a part of them is unknown.
+    pub(super) lag: Option<i64>,
+    /// Those that are known, by which groups are ordered.
+    #[serde(skip)]
+    pub(in crate::console) known_lag: i64,
+    /// The partitions whose lag is unknown, because they are unavailable.
     pub(super) unknown_partitions: usize,
-    /// The age of the oldest unread record.
+    /// The age of the oldest unread record; `None` if an older one may exist.
     pub(super) lag_seconds: Option<f64>,
-    /// Whether the lag in all topics has grown in the last five minutes.
+    /// Whether the lag in the subscribed topics has grown in the last five minutes.
     pub(super) is_growing: bool,
     /// Whether its diagnosis has an alarm. Only the pages about groups find that out.
     pub(super) has_alarm: bool,
@@ -37,13 +40,9 @@ impl GroupRow {
         html! { @if self.has_alarm { (badge(Tone::Bad, "No progress")) " " (self.state) } @else { (state(&self.state)) } }
     }
 
-    /// The lag in records, as far as it is known.
+    /// The lag in records, or a dash if it is incomplete.
     pub(super) fn unread(&self) -> String {
-        match (self.unknown_partitions, self.lag) {
-            (0, lag) => count(lag),
-            (_, 0) => "unknown".into(),
-            (_, lag) => format!("at least {}", count(lag)),
-        }
+        self.lag.map_or("–".into(), count)
     }
 }
 
@@ -55,9 +54,10 @@ pub(in crate::console) fn rows(request: &PageRequest, groups: &[GroupLag], repor
         kind: group.kind.name(),
         state: group.state.clone(),
         members: group.members,
-        lag: group.records(None),
+        lag: group.total(),
+        known_lag: group.records(None),
         unknown_partitions: group.unknown_partitions(),
-        lag_seconds: group.time(now).map(|time| time.as_secs_f64()),
+        lag_seconds: group.age(now).map(|time| time.as_secs_f64()),
         is_growing: reports.is_growing(&group.id),
         has_alarm: false,
     };
@@ -84,7 +84,7 @@ pub(in crate::console) fn table(groups: &[GroupRow], sort: Option<Sort<'_>>) -> 
             }
             td { (group.condition()) }
             td.number { (count(group.members)) }
-            td.number { @if group.is_growing && group.lag > 0 { (badge(Tone::Warning, "growing")) " " } (group.unread()) }
+            td.number { @if group.is_growing && group.known_lag > 0 { (badge(Tone::Warning, "growing")) " " } (group.unread()) }
             td.number { (behind(group.lag_seconds)) }
         } } },
     )

@@ -69,7 +69,8 @@ fn row(group: &GroupLag, partitions: &[PartitionRow]) -> GroupRow {
         kind: group.kind.name(),
         state: group.state.clone(),
         members: group.members,
-        lag: partitions.iter().filter_map(|partition| partition.lag).sum(),
+        lag: partitions.iter().map(|partition| partition.lag).sum(),
+        known_lag: partitions.iter().filter_map(|partition| partition.lag).sum(),
         unknown_partitions: partitions.iter().filter(|partition| partition.lag.is_none()).count(),
         lag_seconds: None,
         is_growing: false,
@@ -133,7 +134,7 @@ fn diagnosis(group: &GroupRow, partitions: &[PartitionRow]) -> String {
         return format!("Dead letters cannot be written: {error}.");
     }
     let waiting: i64 = partitions.iter().filter_map(|partition| partition.waiting).sum();
-    match (group.lag, partitions.iter().find_map(|partition| partition.oldest.as_ref())) {
+    match (group.known_lag, partitions.iter().find_map(|partition| partition.oldest.as_ref())) {
         _ if partitions.iter().all(|partition| partition.lag.is_none()) => {
             "The lag is unknown: the group has no start offsets yet, or their coordinator is unavailable.".into()
         }

@@ -14,8 +14,8 @@ pub(super) struct TaskRow {
     active: Option<String>,
     /// The client IDs of the members that keep a copy of its state.
     standbys: Vec<String>,
-    /// The unread records in its input partitions.
-    lag: i64,
+    /// The unread records in its input partitions; `None` if a part of them is unknown.
+    lag: Option<i64>,
 }
 
 /// The largest lag first.
@@ -26,7 +26,7 @@ pub(super) fn rows(group: &Group, lag: &GroupLag) -> Vec<TaskRow> {
         id: task.id.clone(),
         active: task.active.as_ref().map(client_id),
         standbys: task.standbys.iter().map(client_id).collect(),
-        lag: task.partitions.iter().filter_map(|partition| *lags.get(partition)?).sum(),
+        lag: task.partitions.iter().map(|partition| lags.get(partition).copied().unwrap_or(Some(0))).sum(),
     };
     let mut rows: Vec<TaskRow> = group.tasks.iter().map(row).collect();
     rows.sort_by_key(|row| std::cmp::Reverse(row.lag));
@@ -42,7 +42,7 @@ pub(super) fn render(tasks: &[TaskRow]) -> Html {
         @if rows.is_empty() { p.empty { "No tasks are assigned." } } @else {
             (table("Tasks", &COLUMNS, html! { @for row in rows { tr {
                 th scope="row" { (name(&row.id)) }
-                td.number { (count(row.lag)) }
+                td.number { (row.lag.map_or("–".into(), count)) }
                 td.name { (row.active.as_deref().map_or("–".into(), name)) }
                 td.name { @if row.standbys.is_empty() { "–" } @else { (name(&row.standbys.join(", "))) } }
             } } }))

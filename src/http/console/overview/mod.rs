@@ -69,10 +69,10 @@ pub(super) fn build(request: &PageRequest) -> Result<Overview, HttpError> {
     lagging.sort_by_key(|(lag, _)| Reverse(*lag));
     let slowest: Vec<_> = lagging.iter().take(TOP).map(|(_, group)| (*group).clone()).collect();
     let mut slowest = groups::rows(request, &slowest, &reports);
-    let shared = Vec::from_iter(groups::share_rows(request, &shared).into_iter().filter(|group| group.lag > 0));
+    let shared = Vec::from_iter(groups::share_rows(request, &shared).into_iter().filter(|group| group.known_lag > 0));
     let lagging_groups = lagging.len() + shared.len();
     slowest.extend(shared);
-    slowest.sort_by_key(|group| Reverse(group.lag));
+    slowest.sort_by_key(|group| Reverse(group.known_lag));
     slowest.truncate(TOP);
     Ok(Overview {
         cluster_id: snapshot.image.cluster_id.to_string(),

@@ -57,7 +57,7 @@ pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicPage, Http
     let Groups { consumers, shared } = groups::for_topic(request, &topic.name);
     let mut groups = groups::rows(request, &consumers, &reports);
     groups.extend(groups::share_rows(request, &shared));
-    groups.sort_by_key(|group| std::cmp::Reverse(group.lag));
+    groups.sort_by_key(|group| std::cmp::Reverse(group.known_lag));
     let chart = |name, unit, value: fn(&TopicRates) -> f32| {
         let series = |report: &Report| report.topic.rates.iter().map(value).map(f64::from).collect();
         reports.chart(name, unit, series, |a, b| a + b)

@@ -16,6 +16,10 @@ pub mod schemas;
 pub mod share_status;
 
 use super::ApiKey;
+use std::collections::BTreeMap;
+
+/// The topics that a group reads, each with its number of partitions. That is 0 for a topic that does not exist.
+pub type GroupTopics = BTreeMap<String, usize>;
 
 /// A row of the table.
 #[derive(Debug)]
@@ -56,6 +60,8 @@ extensions! {
     SHARE_STATE_TAG = 10_000, ReadShareGroupState | WriteShareGroupState, "ClusterAction", "0.3.0";
     /// Response, for each group: why it is not ready, as text
     STREAMS_OBSTACLE_TAG = 10_000, StreamsGroupDescribe, "Describe on the group", "0.3.0";
+    /// Request for all offsets, for each group: empty. Response: the topics that the group reads, if known (`GroupTopics` in JSON)
+    GROUP_TOPICS_TAG = 10_000, OffsetFetch, "Describe on group and topic", "0.5.0";
     /// Request: the records that a broker has kept (`RetainedRecords`)
     RETAINED_RECORDS_TAG = 10_001, BrokerRegistration, "ClusterAction", "0.3.0";
     /// Request: the replicas of partitions without a leader (`ReplicaLog`). Response: those that start after the sender's

@@ -21,6 +21,8 @@ use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, LeaderEpoch, MemberEpoch, MemberId, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
+use crate::wire::extensions::{GROUP_TOPICS_TAG, json};
+use bytes::Bytes;
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic,
     OffsetFetchResponseTopics,
@@ -77,6 +79,7 @@ pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: Offset
             Ok(()) => find(services, call, id, topics.as_ref(), stability).await,
             Err(code) => Err(code),
         };
+        let wants_topics = topics.is_none() && group.unknown_tagged_fields.contains_key(&GROUP_TOPICS_TAG);
         let answer = match found {
             Ok(found) => {
                 let mut topics: Vec<_> = found.into_iter().map(|topic| group_topic(call, topic)).collect();
@@ -84,13 +87,22 @@ pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: Offset
                     topics = with_ids(&image, topics);
                     topics.extend(unknown.into_iter().map(|topic| unknown_topic(call, topic)));
                 }
-                answer.with_topics(topics)
+                let field = wants_topics.then(|| topics_of_group(services, call, id)).flatten();
+                let fields = field.map(|field| (GROUP_TOPICS_TAG, field));
+                answer.with_topics(topics).with_unknown_tagged_fields(fields.into_iter().collect())
             }
             Err(code) => answer.with_error_code(code.code()),
         };
         groups.push(answer.with_group_id(group.group_id));
     }
     OffsetFetchResponse::default().with_groups(groups)
+}
+
+/// The field with the topics that a group reads, and that the client may describe.
+fn topics_of_group(services: &Services, call: &Call<'_>, group: &str) -> Option<Bytes> {
+    let mut topics = services.groups.topics(&group.into())?;
+    topics.retain(|topic, _| call.allows(Operation::Describe, Resource::Topic(topic)));
+    Some(json::encode(&topics))
 }
 
 /// Sets the names of topics that are requested by id. Removes and returns unknown ones.

@@ -315,7 +315,14 @@ mod tests {
                 look.members.insert(id.into());
             }
             let members = look.members.len();
-            let lag = GroupLag { id: "g".into(), kind: GroupKind::Classic, state: String::new(), members, partitions };
+            let lag = GroupLag {
+                id: "g".into(),
+                kind: GroupKind::Classic,
+                state: String::new(),
+                members,
+                partitions,
+                may_lack_partitions: false,
+            };
             if !self.watched.is_kept(now) {
                 self.watched = Watched::default();
             }
