@@ -215,14 +215,15 @@ groups:
           summary: "Uploads of topic {{ $labels.topic }} have been behind for {{ $value | humanizeDuration }}"
           description: Its segments cannot leave the disk. Check the store, the network and remote.log.manager.copy.max.bytes.per.second.
       - alert: KlammCertificateExpires
-        expr: klamm_certificate_expiry_seconds - time() < 7 * 24 * 3600
+        # Earlier releases report no notice, and get a week.
+        expr: >-
+          klamm_certificate_expiry_seconds - time()
+          < (klamm_certificate_notice_seconds or klamm_certificate_expiry_seconds * 0 + 7 * 24 * 3600)
         annotations:
           summary: >-
-            The certificate of listener {{ $labels.listener }} on {{ $labels.instance }}
+            The certificate {{ with $labels.subject }}{{ . }} {{ end }}of listener {{ $labels.listener }} on {{ $labels.instance }}
             {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}
-          description: >-
-            Replace the certificate file; the broker loads it without a restart. Clients reject an expired certificate. Lower the limit if your
-            certificates are valid for only a few days.
+          description: Replace the certificate file; the broker loads it without a restart. Clients need a renewed root in their trust stores too.
       - alert: KlammLoginsFail
         expr: increase(kafka_server_socket_server_metrics_failed_authentication_total[10m]) > 5
         for: 10m

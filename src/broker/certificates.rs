@@ -2,10 +2,11 @@
 
 use crate::config::{BrokerConfig, TlsConfig};
 use crate::runtime::logging::{error, info, warn};
-use crate::runtime::{on_blocking_pool, take_current};
-use crate::security::{ListenerSecurity, Tls, TlsError};
+use crate::runtime::{Clock, on_blocking_pool, take_current};
+use crate::security::{ListenerSecurity, StoredCertificate, Tls, TlsError};
+use crate::types::TimestampMs;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 
@@ -13,15 +14,19 @@ use tokio::time::Instant;
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval of warnings about a certificate that expires soon.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
-/// Warnings start this long before a certificate expires.
-const WARNED_BEFORE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// Makes a warning cover all certificates that are due, however long they have been.
+const EVER: TimestampMs = TimestampMs(i64::MIN);
 
 /// Reloads the certificates of all listeners whenever their files or settings change. Never returns.
 pub(super) async fn watch(listener_security: Arc<[Arc<ListenerSecurity>]>, mut configs: Receiver<Arc<BrokerConfig>>) {
     loop {
-        listener_security.iter().for_each(|security| warn_if_expiring(security));
         let reminded_at = Instant::now();
+        let mut checked_at = EVER;
         while reminded_at.elapsed() < REMINDER_INTERVAL {
+            // The notice of a short-lived certificate can begin and end between two reminders.
+            let now = Clock::system().now();
+            listener_security.iter().for_each(|security| warn_if_expiring(security, checked_at, now));
+            checked_at = now;
             tokio::select! {
                 () = tokio::time::sleep(CHECK_INTERVAL) => reload_by(&listener_security, Tls::reload_if_changed).await,
                 Ok(()) = configs.changed() => {
@@ -107,7 +112,7 @@ async fn reload_by(listener_security: &Arc<[Arc<ListenerSecurity>]>, reload: fn(
                 None | Some(Ok(false)) => {}
                 Some(Ok(true)) => {
                     info!(listener = security.name, "there are new certificates; they apply to new connections");
-                    warn_if_expiring(security);
+                    warn_if_expiring(security, EVER, Clock::system().now());
                 }
                 Some(Err(error)) => {
                     warn!(listener = security.name, %error, "the changed certificate files cannot be used; keeping the current certificates");
@@ -118,15 +123,18 @@ async fn reload_by(listener_security: &Arc<[Arc<ListenerSecurity>]>, reload: fn(
     reloaded.await.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
 }
 
-/// Warns if a certificate has expired or expires soon.
-fn warn_if_expiring(security: &ListenerSecurity) {
+/// Warns about each certificate that has expired, or whose notice has begun, after `since`.
+fn warn_if_expiring(security: &ListenerSecurity, since: TimestampMs, now: TimestampMs) {
     let (Some(tls), listener) = (&security.tls, &security.name) else { return };
-    match tls.expires_at().duration_since(SystemTime::now()) {
-        Err(_) => error!(listener, "certificate has expired, so clients reject it; replace the file"),
-        Ok(left) if left < WARNED_BEFORE => {
-            let days = left.as_secs() / (24 * 60 * 60);
-            warn!(listener, days, "certificate expires soon; replace the file");
+    for StoredCertificate { subject: name, role, expiry, .. } in tls.certificates().iter() {
+        let is_new = |time: TimestampMs| since < time && time <= now;
+        if is_new(expiry.end) && role.locks_out_all() {
+            error!(listener, name, "certificate has expired, so clients reject it; replace the file");
+        } else if is_new(expiry.end) {
+            warn!(listener, name, "certificate in a store has expired; renew it if clients depend on it");
+        } else if is_new(expiry.warned_from()) {
+            let days = (expiry.end.0 - now.0) / (24 * 60 * 60 * 1000);
+            warn!(listener, name, days, "certificate expires soon; replace the file");
         }
-        Ok(_) => {}
     }
 }

@@ -109,7 +109,8 @@ impl Authority {
     }
 
     fn write(&self, file: &Path, mut params: CertificateParams, end: SystemTime) {
-        params.not_before = (SystemTime::now() - 10 * DAY).into();
+        // The broker warns in the last tenth of a lifetime.
+        params.not_before = (SystemTime::now() - 300 * DAY).into();
         params.not_after = end.into();
         let key = KeyPair::generate().expect("a key can be made");
         let certificate = params.signed_by(&key, &self.0).expect("a certificate can be signed");

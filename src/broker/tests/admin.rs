@@ -105,6 +105,7 @@ async fn metrics_report_traffic_and_lag() {
         // These only exist on listeners with TLS or SASL, with share groups, mirrors, a bucket or max_size. Their own tests check them.
         let optional = [
             "klamm_certificate_expiry_seconds",
+            "klamm_certificate_notice_seconds",
             "kafka_server_socket_server_metrics_failed_authentication_total",
             "klamm_max_size_bytes",
             "klamm_max_size_missed_records",

@@ -11,6 +11,7 @@ mod authorizer;
 mod distinguished_name;
 #[cfg(feature = "key-stores")]
 mod encrypted_key;
+mod expiry;
 mod http;
 mod key_store;
 mod pem;
@@ -25,6 +26,7 @@ mod unmatched;
 pub use crate::metadata::Operation;
 pub use acl_creation::acl_creation;
 pub use authorizer::Authorizer;
+pub use expiry::{CertificateRole, Expiry, StoreKind, StoredCertificate};
 pub use http::http_client;
 pub use key_store::read_identity;
 pub use sasl::Sasl;

@@ -43,7 +43,8 @@ fn key_stores_of_every_kind_are_read() {
     std::fs::write(file("plain.pem"), key.serialize_pem() + &certificate.pem()).unwrap();
     let load = |name: &str, password, key_password| Tls::load(config(&file(name), password, key_password));
     let loaded = load("plain.pem", None, None).unwrap();
-    let left = loaded.expires_at().duration_since(SystemTime::now()).unwrap();
+    let end = SystemTime::UNIX_EPOCH + Duration::from_millis(loaded.lockout().unwrap().end.0 as u64);
+    let left = end.duration_since(SystemTime::now()).unwrap();
     assert!((900..=1000).contains(&left.as_secs()), "{left:?}");
 
     let of_openssl = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/data/key-stores");

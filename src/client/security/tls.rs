@@ -6,6 +6,7 @@
 //!
 //! `broker` loads and reloads the certificates; `server` uses them for each connection.
 
+use super::expiry::{self, Expiry, StoredCertificate};
 use super::key_store::{self, StoreError};
 use super::principal_rules::PrincipalRules;
 use super::trust::{ClientVerifier, TrustStore};
@@ -23,7 +24,6 @@ use rustls::sign::SingleCertAndKey;
 use rustls::{ServerConfig, SupportedCipherSuite, SupportedProtocolVersion};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// Why a listener cannot use TLS.
@@ -52,7 +52,7 @@ struct Loaded {
     versions: Vec<&'static SupportedProtocolVersion>,
     /// `None` if the listener asks for no client certificates.
     verifier: Option<Arc<ClientVerifier>>,
-    expires_at: SystemTime,
+    certificates: Arc<[StoredCertificate]>,
     is_withdrawn: bool,
 }
 
@@ -148,9 +148,16 @@ impl Tls {
         self.principal(certificates)
     }
 
-    /// The first expiry date in the broker's certificate chain.
-    pub fn expires_at(&self) -> SystemTime {
-        self.current.load().expires_at
+    /// The certificates in both stores, beginning with the listener's own.
+    pub fn certificates(&self) -> Arc<[StoredCertificate]> {
+        self.current.load().certificates.clone()
+    }
+
+    /// The first expiry that locks all clients out.
+    pub fn lockout(&self) -> Option<Expiry> {
+        let certificates = self.certificates();
+        let checked = certificates.iter().filter(|one| one.role.locks_out_all());
+        checked.map(|one| one.expiry).min_by_key(|expiry| expiry.end)
     }
 
     /// Why the files could not be used at the last reload. A start would fail for the same reason.
@@ -220,10 +227,11 @@ impl Loaded {
             });
         }
         let identity = key_store::read_identity(&config.identity)?;
-        let expires_at = expires_at(&identity.cert);
+        let trusted = read_trust_store(config)?;
+        let certificates = expiry::inventory(&identity.cert, trusted.as_ref()).into();
         let builder = ServerConfig::builder_with_provider(provider);
         let builder = builder.with_protocol_versions(&versions).map_err(settings)?;
-        let verifier = verifier(config)?.map(Arc::new);
+        let verifier = verifier(trusted, config.client_auth)?.map(Arc::new);
         let builder = match verifier.clone() {
             Some(verifier) => builder.with_client_cert_verifier(verifier),
             None => builder.with_no_client_auth(),
@@ -232,7 +240,7 @@ impl Loaded {
         let mut server = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
         // kafka-python 2.3 mistakes a ticket for an unexpected response and closes the connection.
         server.send_tls13_tickets = 0;
-        Ok(Loaded { server: Arc::new(server), versions, verifier, expires_at, is_withdrawn: false })
+        Ok(Loaded { server: Arc::new(server), versions, verifier, certificates, is_withdrawn: false })
     }
 }
 
@@ -266,22 +274,18 @@ fn provider(names: &[String]) -> Result<CryptoProvider, TlsError> {
     Ok(provider)
 }
 
-/// The first expiry date of these certificates.
-fn expires_at(certificates: &[CertificateDer<'_>]) -> SystemTime {
-    let parsed = certificates.iter().filter_map(|certificate| X509Certificate::from_der(certificate).ok());
-    let ends = parsed.map(|(_, certificate)| u64::try_from(certificate.validity().not_after.timestamp()).unwrap_or(0));
-    SystemTime::UNIX_EPOCH + Duration::from_secs(ends.min().unwrap_or(0))
+/// A listener that asks for no client certificates needs its trust store only for warnings, so it works without a usable one.
+fn read_trust_store(config: &TlsConfig) -> Result<Option<TrustStore>, StoreError> {
+    let trusted = config.trusted.as_ref().map(TrustStore::read).transpose();
+    if config.client_auth == ClientAuth::None { Ok(trusted.unwrap_or_default()) } else { trusted }
 }
 
 /// The verifier of client certificates, if the listener requests them.
-fn verifier(config: &TlsConfig) -> Result<Option<ClientVerifier>, TlsError> {
-    let Some(store) = config.trusted.as_ref().filter(|_| config.client_auth != ClientAuth::None) else {
-        return Ok(None);
-    };
-    let trusted = TrustStore::read(store)?;
+fn verifier(trusted: Option<TrustStore>, client_auth: ClientAuth) -> Result<Option<ClientVerifier>, TlsError> {
+    let Some(trusted) = trusted.filter(|_| client_auth != ClientAuth::None) else { return Ok(None) };
     for ignored in trusted.ignored() {
         warn!(error = ignored, "part of the trust store has no effect");
     }
-    let verifier = ClientVerifier::new(trusted, config.client_auth);
+    let verifier = ClientVerifier::new(trusted, client_auth);
     verifier.map(Some).map_err(|error| TlsError::Settings(error.to_string()))
 }

@@ -79,6 +79,10 @@ impl TrustStore {
         &self.ignored
     }
 
+    pub(super) fn certificates(&self) -> &[CertificateDer<'static>] {
+        &self.certificates
+    }
+
     /// Whether an authority of this store restricts the names that it signs for.
     pub fn has_name_constraints(&self) -> bool {
         self.certificates.iter().any(has_name_constraints)
@@ -130,16 +134,19 @@ impl TrustStore {
     /// Whether an authority of this store signed a certificate. Authorities that restrict names do not count, because only rustls
     /// checks these restrictions.
     fn has_signed(&self, certificate: &X509Certificate<'_>) -> bool {
-        let message = certificate.tbs_certificate.as_ref();
-        let signature = &certificate.signature_value.data;
-        self.certificates.iter().filter_map(|issuer| X509Certificate::from_der(issuer).ok()).any(|(_, issuer)| {
-            let key = &issuer.public_key().subject_public_key.data;
-            is_authority(&issuer)
-                && matches!(issuer.name_constraints(), Ok(None))
-                && issuer.subject().as_raw() == certificate.issuer().as_raw()
-                && algorithms().all.iter().any(|algorithm| algorithm.verify_signature(key, message, signature).is_ok())
-        })
+        let mut issuers = self.certificates.iter().filter_map(|issuer| X509Certificate::from_der(issuer).ok());
+        issuers.any(|(_, issuer)| matches!(issuer.name_constraints(), Ok(None)) && has_issued(&issuer, certificate))
     }
+}
+
+/// Whether `issuer` is an authority, and has signed the certificate.
+pub(super) fn has_issued(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> bool {
+    let key = &issuer.public_key().subject_public_key.data;
+    let message = certificate.tbs_certificate.as_ref();
+    let signature = &certificate.signature_value.data;
+    is_authority(issuer)
+        && issuer.subject().as_raw() == certificate.issuer().as_raw()
+        && algorithms().all.iter().any(|algorithm| algorithm.verify_signature(key, message, signature).is_ok())
 }
 
 /// The subject of a certificate.

@@ -5,13 +5,14 @@ use super::super::snapshot::Snapshot;
 use super::super::summary::Figure;
 use super::{NoLabels, Page};
 use crate::kraft::membership::BrokerState;
-use crate::security::ListenerSecurity;
+use crate::security::{CertificateRole, ListenerSecurity};
 use crate::system;
 use prometheus_client::metrics::MetricType;
+use std::cmp::min_by_key;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::SystemTime;
 
 /// An application with a random group id leaves a group behind at each start.
 const MISSED_SERIES_MAX: usize = 200;
@@ -209,14 +210,29 @@ fn listener_security(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Resul
     };
     page.counters(&name("successful"), "Successful logins", let_in.map(labelled))?;
     page.counters(&name("failed"), "Failed logins", refused.map(labelled))?;
-    let ends = running.context.listener_security.iter().filter_map(|security| {
-        let end = security.tls.as_ref()?.expires_at().duration_since(SystemTime::UNIX_EPOCH).ok()?;
-        Some(([("listener", security.name.clone())], end.as_secs()))
-    });
+    certificates(page, &running.context.listener_security)
+}
+
+fn certificates(page: &mut Page<'_>, listeners: &[Arc<ListenerSecurity>]) -> fmt::Result {
+    let mut chains = BTreeMap::new();
+    for security in listeners {
+        let Some(tls) = &security.tls else { continue };
+        for one in tls.certificates().iter().filter(|one| one.role != CertificateRole::Spare) {
+            // Two certificates of a chain can have the same subject, but two series cannot have the same labels.
+            let labels = [("listener", security.name.clone()), ("subject", one.subject.clone())];
+            let first = chains.entry(labels).or_insert(one.expiry);
+            *first = min_by_key(*first, one.expiry, |expiry| expiry.end);
+        }
+    }
     page.gauges(
         "klamm_certificate_expiry_seconds",
-        "When the certificate of a listener expires, in seconds since 1970",
-        ends,
+        "When a certificate in the chain of a listener expires, in seconds since 1970",
+        chains.iter().map(|(labels, expiry)| (labels.clone(), expiry.end.0 / 1000)),
+    )?;
+    page.gauges(
+        "klamm_certificate_notice_seconds",
+        "How long before its expiry a certificate should have been renewed",
+        chains.iter().map(|(labels, expiry)| (labels.clone(), expiry.notice.as_secs())),
     )
 }
 

@@ -46,7 +46,7 @@ async fn answer(handlers: &Handlers, call: &Call<'_>, request: &EnvelopeRequest)
         let grantor = controller.grantor().ok_or(ErrorCode::InvalidRequest)?;
         // The connection moves to the thread for pings.
         call.client.has_pinged.store(true, Ordering::Relaxed);
-        return Ok(grantor.answer(lease, handlers.checks.certificate_end(&call.client.listener)));
+        return Ok(grantor.answer(lease, handlers.checks.certificate_expiry(&call.client.listener)));
     }
     if let Some(response) = Box::pin(between_controllers(controller, &request.request_data)).await {
         return response.ok_or(ErrorCode::NotController);

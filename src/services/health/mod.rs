@@ -2,24 +2,28 @@
 //!
 //! To add one, write a function that returns a [`Finding`], like those in `disk.rs`, and call it in [`Checks::run`]. It fails
 //! `klamm cluster health` only with [`Finding::failing`]. `klamm_tools::health` adds the findings about the whole cluster.
+//!
+//! A finding has one cause and one next step, which the broker does not refuse. The manual has the alternatives. A test of the source code
+//! limits each text to two sentences and 25 words.
 
+pub(crate) mod certificates;
 pub mod copies;
 mod disk;
-pub(crate) mod listeners;
+mod logins;
 mod max_size;
 pub mod shares;
 
 use crate::applications::missed::MissedRecords;
-use crate::client::security::ListenerSecurity;
+use crate::client::security::{Expiry, ListenerSecurity};
 use crate::metadata::ClusterImage;
 use crate::partition::{Maintenance, PartitionManager};
 use crate::recovery::query::RestartObstacles;
 use crate::runtime::Clock;
 use crate::storage::StrayFiles;
-use crate::types::{Finding, TimestampMs};
+use crate::types::Finding;
 use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// Leftovers usually appear at the start, and a search reads every directory.
@@ -77,22 +81,20 @@ impl Checks {
         findings.extend(disk::check_retention(broker));
         findings.extend(disk::check_timestamps(broker));
         findings.extend(disk::check_leftovers(self.leftovers(partitions)));
-        findings.extend(listeners::check_certificates(broker));
-        findings.extend(listeners::check_logins(broker));
+        findings.extend(certificates::check(broker));
+        findings.extend(logins::check(broker));
         findings
     }
 
     /// Why a node could not rejoin the cluster after a restart.
     pub fn restart_obstacles(&self, partitions: &PartitionManager, clock: &Clock) -> RestartObstacles {
         let listeners = self.parts.get().map_or(&[][..], |(_, listeners)| listeners);
-        listeners::restart_obstacles(listeners, &partitions.config(), clock.now())
+        certificates::restart_obstacles(listeners, &partitions.config(), clock.now())
     }
 
-    /// When the certificate of a listener expires, if it has one.
-    pub fn certificate_end(&self, listener: &str) -> Option<TimestampMs> {
-        let security = self.parts.get()?.1.iter().find(|security| security.name == listener)?;
-        let end = security.tls.as_ref()?.expires_at().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Some(TimestampMs(end.as_millis() as i64))
+    /// When a listener's certificates lock all clients out, if it has any.
+    pub fn certificate_expiry(&self, listener: &str) -> Option<Expiry> {
+        self.parts.get()?.1.iter().find(|security| security.name == listener)?.tls.as_ref()?.lockout()
     }
 
     /// The files that were set aside in the data directory, from a recent search. Can block on the disk.

@@ -4,7 +4,7 @@ use super::LocalData;
 use super::query::{Findings, Obstacle, RestartObstacles, Room};
 use super::spares::list_settled;
 use crate::client::admin::partition_key;
-use crate::health::listeners;
+use crate::health::certificates;
 use crate::partition::{ActiveProducer, Partition, Suspension};
 use crate::record::HEADER_BYTES;
 use crate::runtime::SyncTimes;
@@ -69,7 +69,7 @@ impl LocalData {
     /// [`Findings::list`]. Blocks on the disk.
     pub fn finding_list(&self) -> Vec<Finding> {
         let mut list = self.checks.run(&self.partitions, &self.image, &self.clock);
-        list.extend(listeners::check_controllers(&self.controller_certificates, self.clock.now()));
+        list.extend(certificates::check_controllers(&self.controller_certificates, self.clock.now()));
         list.extend_from_slice(&self.of_services);
         list
     }
@@ -77,7 +77,7 @@ impl LocalData {
     /// Why a node could not rejoin the cluster after a restart.
     pub fn restart_obstacles(&self) -> RestartObstacles {
         let mut obstacles = self.checks.restart_obstacles(&self.partitions, &self.clock);
-        obstacles.any_node.extend(listeners::controller_obstacles(&self.controller_certificates, self.clock.now()));
+        obstacles.any_node.extend(certificates::controller_obstacles(&self.controller_certificates, self.clock.now()));
         obstacles
     }
 

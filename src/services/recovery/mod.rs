@@ -8,6 +8,7 @@ pub mod repair;
 mod spares;
 
 use crate::client::admin::partition_key;
+use crate::client::security::Expiry;
 use crate::health::Checks;
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration};
 use crate::partition::{Acks, AppendError, Partition, PartitionManager, PutBack};
@@ -15,9 +16,7 @@ use crate::record::BatchView;
 use crate::runtime::logging::info;
 use crate::runtime::{Clock, on_blocking_pool, spawn};
 use crate::storage::{self, Excerpt, LogFiles, SetAside, SetAsideKind};
-use crate::types::{
-    BrokerId, Finding, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId, TopicName, TopicPartition,
-};
+use crate::types::{BrokerId, Finding, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::json;
 use bytes::Bytes;
@@ -44,7 +43,7 @@ pub struct LocalData {
     pub unreachable: Vec<i32>,
     pub checks: Arc<Checks>,
     /// When the certificates of the nodes that are only controllers expire.
-    pub controller_certificates: Vec<(BrokerId, TimestampMs)>,
+    pub controller_certificates: Vec<(BrokerId, Expiry)>,
     /// The findings of its other services, such as mirrors.
     pub of_services: Vec<Finding>,
 }

@@ -2,10 +2,11 @@
 
 use super::grants::Grants;
 use super::messages::{LeaseRequest, LeaseResponse};
+use crate::client::security::Expiry;
 use crate::liveness::{Liveness, decode, encode};
 use crate::metadata::Published;
 use crate::quorum::Quorum;
-use crate::types::{BrokerId, Offset, TimestampMs};
+use crate::types::{BrokerId, Offset};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
@@ -32,10 +33,9 @@ impl Grantor {
     }
 
     /// The response to an encoded request. It is empty if that is malformed, or not from a registered process.
-    pub fn answer(&self, request: &[u8], certificate_end: Option<TimestampMs>) -> Bytes {
+    pub fn answer(&self, request: &[u8], certificate: Option<Expiry>) -> Bytes {
         let response = decode(request).and_then(|request| self.respond(&request));
-        let certificate_end_ms = certificate_end.map(|end| end.0);
-        response.map(|response| encode(&[], &LeaseResponse { certificate_end_ms, ..response })).unwrap_or_default()
+        response.map(|response| encode(&[], &response.with_certificate(certificate))).unwrap_or_default()
     }
 
     /// Lets the successors of a broker lead at once, because its process has ended.

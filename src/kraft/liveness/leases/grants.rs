@@ -109,6 +109,7 @@ impl Grants {
             voters: self.voters.clone(),
             has_unapplied: stored_end > end,
             certificate_end_ms: None,
+            certificate_notice_ms: None,
         })
     }
 

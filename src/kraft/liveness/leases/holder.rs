@@ -3,6 +3,7 @@
 use super::grantor::Grantor;
 use super::held::Held;
 use super::messages::{LeaseRequest, LeaseResponse};
+use crate::client::security::Expiry;
 use crate::liveness::timings::{LEASE_POLL_MAX, LEASE_POLL_MIN, LEASE_TIME};
 use crate::liveness::{decode, encode};
 use crate::membership::ClusterMembership;
@@ -32,7 +33,7 @@ pub struct Leases {
     pub(in crate::liveness) brokers_due: Notify,
     responded: Notify,
     /// From the last response of each grantor.
-    certificate_ends: Mutex<BTreeMap<BrokerId, Option<TimestampMs>>>,
+    certificate_ends: Mutex<BTreeMap<BrokerId, Option<Expiry>>>,
 }
 
 impl Leases {
@@ -59,7 +60,7 @@ impl Leases {
     }
 
     /// When the certificates of the voters that are no brokers expire, as far as they have reported that.
-    pub fn controller_certificates(&self) -> Vec<(BrokerId, TimestampMs)> {
+    pub fn controller_certificates(&self) -> Vec<(BrokerId, Expiry)> {
         let (voters, image) = (self.member.published().voters(), self.member.image());
         let ends = self.certificate_ends.lock();
         let only_controllers = voters.iter().filter(|id| !image.brokers.contains_key(id));
@@ -98,7 +99,7 @@ impl Leases {
     pub(in crate::liveness) fn record(&self, response: &[u8], sent_at: TimestampMs) -> bool {
         let Some(response) = decode::<LeaseResponse>(response) else { return false };
         let is_complete = response.is_granted && !response.has_unapplied;
-        self.certificate_ends.lock().insert(response.node, response.certificate_end_ms.map(TimestampMs));
+        self.certificate_ends.lock().insert(response.node, response.certificate());
         self.held.lock().record(response, sent_at);
         self.renew_locally();
         is_complete

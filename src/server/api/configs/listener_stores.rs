@@ -4,9 +4,8 @@ use crate::api::NodeContext;
 use crate::config::listener_of_store;
 use crate::kraft::controller::{ConfigOperation, OtherOverrides};
 use crate::runtime::on_blocking_pool;
-use crate::security::Tls;
+use crate::security::{StoreKind, Tls};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::SystemTime;
 
 /// The listeners whose stores a change concerns.
 pub(super) fn concerned(operations: &[(String, ConfigOperation)]) -> BTreeSet<String> {
@@ -48,8 +47,11 @@ pub(super) async fn check(
         }
         let loaded =
             on_blocking_pool(move || Tls::load(tls)).await.map_err(|error| format!("listener {listener}: {error}"))?;
-        if loaded.expires_at() < SystemTime::now() {
-            return Err(format!("listener {listener}: the certificate has expired"));
+        let certificates = loaded.certificates();
+        // An expired root in the trust store is no reason to refuse a new key store.
+        let mut needed = certificates.iter().filter(|one| one.store == StoreKind::Key && one.role.is_needed());
+        if let Some(expired) = needed.find(|one| one.expiry.end <= context.clock.now()) {
+            return Err(format!("listener {listener}: the certificate has expired ({})", expired.subject));
         }
     }
     Ok(())
