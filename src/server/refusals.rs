@@ -35,6 +35,18 @@ pub(crate) enum Cause {
     InvalidTimestamp,
     InvalidBatch,
     MissingPermission(Operation),
+    /// The client lacks `needed`, and a Deny rule withholds `denied`: the same operation, or one that it would ask for next.
+    Denied {
+        needed: Operation,
+        denied: Operation,
+    },
+}
+
+impl Cause {
+    /// The same for a missing permission, whether or not a rule denies it.
+    fn without_denial(self) -> Cause {
+        if let Cause::Denied { needed, .. } = self { Cause::MissingPermission(needed) } else { self }
+    }
 }
 
 /// One refusal.
@@ -63,6 +75,7 @@ struct Recent {
 struct Entry {
     /// Without the number and time of the refusals.
     finding: Finding,
+    cause: Cause,
     count: u64,
     last_at: Instant,
     logged_at: Option<Instant>,
@@ -71,7 +84,7 @@ struct Entry {
 impl Refusals {
     pub(crate) fn record(&self, refusal: &Refusal<'_>) {
         // Tools ask for the internal topics to find the coordinators, and do without an answer.
-        let only_describes = matches!(refusal.cause, Cause::MissingPermission(Operation::Describe));
+        let only_describes = refusal.cause.without_denial() == Cause::MissingPermission(Operation::Describe);
         if only_describes && matches!(refusal.resource, Resource::Topic(topic) if is_internal(topic)) {
             return;
         }
@@ -83,16 +96,19 @@ impl Refusals {
     /// Returns how often this has been refused, if that is to be logged now.
     fn count(&self, refusal: &Refusal<'_>, now: Instant) -> Option<u64> {
         let Recent { entries, lines } = &mut *self.0.lock();
-        let operation = if let Cause::MissingPermission(operation) = refusal.cause { operation.code() } else { 0 };
-        let cause = (discriminant(&refusal.cause), operation);
+        // A new Deny rule must replace the advice to grant the permission, so both causes share an entry.
+        let cause = refusal.cause.without_denial();
+        let operation = if let Cause::MissingPermission(operation) = cause { operation.code() } else { 0 };
+        let cause = (discriminant(&cause), operation);
         let key = entries.hasher().hash_one((refusal.named(), cause, refusal.client_id, refusal.principal));
         if entries.len() == ENTRIES_MAX && !entries.contains_key(&key) {
             let oldest = *entries.iter().min_by_key(|(_, entry)| entry.last_at)?.0;
             entries.remove(&oldest);
         }
-        let new = || Entry { finding: refusal.finding(), count: 0, last_at: now, logged_at: None };
+        let new =
+            || Entry { finding: refusal.finding(), cause: refusal.cause, count: 0, last_at: now, logged_at: None };
         let entry = entries.entry(key).or_insert_with(new);
-        if now - entry.last_at >= KEPT {
+        if now - entry.last_at >= KEPT || entry.cause != refusal.cause {
             *entry = new();
         }
         entry.count += 1;
@@ -156,7 +172,7 @@ impl Refusal<'_> {
             self.host
         );
         let (resource, reason) = (self.resource_name(), self.reason());
-        if let Cause::MissingPermission(_) = self.cause {
+        if let Cause::MissingPermission(_) | Cause::Denied { .. } = self.cause {
             let problem = format!("Access to {resource} was denied to {client}: {reason}");
             return Harm::Notice.finding("missing_permission", problem, name(&self.remedy())).at("acls");
         }
@@ -178,6 +194,10 @@ impl Refusal<'_> {
             Cause::MissingKey => "the topic is compacted, and a record has no key".into(),
             Cause::InvalidTimestamp | Cause::InvalidBatch => format!("a batch is invalid. {detail}"),
             Cause::MissingPermission(operation) => format!("it lacks the permission {operation:?}"),
+            Cause::Denied { needed, denied } if needed == denied => format!("a Deny rule withholds {denied:?}"),
+            Cause::Denied { needed, denied } => {
+                format!("it lacks the permission {needed:?}, and a Deny rule withholds {denied:?}")
+            }
         }
     }
 
@@ -194,6 +214,7 @@ impl Refusal<'_> {
                                         message.timestamp.before.max.ms or message.timestamp.after.max.ms."
                 .into(),
             Cause::InvalidBatch => "Update the producer's library, or choose another compression.type there.".into(),
+            Cause::Denied { .. } => "Stop or correct that client. `klamm acl list` shows the rule.".into(),
             // The client has chosen the name.
             Cause::MissingPermission(_) if resource == "*" => {
                 "Choose another name: in an ACL, this one stands for all.".into()
@@ -204,10 +225,8 @@ impl Refusal<'_> {
                 let user = if user.contains(':') { quoted(&format!("User:{user}")) } else { quoted(user) };
                 let value =
                     if self.resource == Resource::Cluster { String::new() } else { format!("={}", quoted(resource)) };
-                let hint =
-                    if operation == Operation::Describe { " A producer needs Write, and a consumer Read." } else { "" };
                 format!(
-                    "To allow it, run `klamm acl create --user={user} --operation={} --{option}{value}`.{hint}",
+                    "To allow it, run `klamm acl create --user={user} --operation={} --{option}{value}`.",
                     option_value(operation)
                 )
             }

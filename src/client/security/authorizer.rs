@@ -48,6 +48,20 @@ impl Authorizer {
         self.decide(principal, host, resource).allows(operation)
     }
 
+    /// The operation whose Deny rule stands behind the refusal of `operation`, if there is one. Producers and consumers ask for Describe
+    /// first, so a client that is denied Write or Read often fails already there.
+    pub fn denial(
+        &self,
+        principal: &Principal,
+        host: IpAddr,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> Option<Operation> {
+        let decision = self.decide(principal, host, resource);
+        let later = [Operation::Read, Operation::Write].into_iter().filter(|_| operation == Operation::Describe);
+        std::iter::once(operation).chain(later).find(|one| decision.denies(*one))
+    }
+
     /// Whether an ACL of any user applies to `resource`.
     pub fn is_protected(&self, resource: Resource<'_>) -> bool {
         let (kind, name) = resource.parts();

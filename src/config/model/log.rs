@@ -130,6 +130,11 @@ impl LogConfig {
         self
     }
 
+    /// Whether DeleteRecords may advance the log start, unless the topic is internal.
+    pub fn allows_trim(&self) -> bool {
+        self.deletes && !self.mirrored.as_deref().is_some_and(Mirrored::follows_log_start)
+    }
+
     /// Whether only a mirror may append to the log.
     pub fn is_read_only(&self) -> bool {
         self.mirrored.as_deref().is_some_and(Mirrored::is_read_only)

@@ -33,6 +33,11 @@ impl AclDecision {
     pub fn allows(&self, operation: Operation) -> bool {
         self.allowed & !self.denied & bit(operation) != 0
     }
+
+    /// Whether a Deny rule withholds an operation, so that no further rule can allow it.
+    pub fn denies(&self, operation: Operation) -> bool {
+        self.denied & bit(operation) != 0
+    }
 }
 
 /// A bit field in which bit n stands for the operation with code n.

@@ -191,7 +191,10 @@ impl<'a> Call<'a> {
         }
         debug!(principal = %self.client.principal, peer = %self.client.peer, api = %self.api, ?operation, ?resource, "not authorized");
         if is_needed(self.api, operation, resource) {
-            self.record_refusal(resource, Cause::MissingPermission(operation), "");
+            let denial = self.client.authorizer.denial(&self.client.principal, self.client.host(), operation, resource);
+            let cause = denial
+                .map_or(Cause::MissingPermission(operation), |denied| Cause::Denied { needed: operation, denied });
+            self.record_refusal(resource, cause, "");
         }
         Err(match resource {
             Resource::Topic(_) => ErrorCode::TopicAuthorizationFailed,

@@ -20,7 +20,7 @@ pub fn check_mirror(MirrorReport { name, problems, topics, groups, .. }: MirrorR
     if let Some(topic) = stopped.first() {
         let others = if stopped.len() > 1 { format!(" and {} more", stopped.len() - 1) } else { String::new() };
         let problem = format!("Mirror {name} has stopped copying topic {}{others}.", topic.name);
-        let next_step = "Run `klamm mirror status` for the cause. Then resume, promote or delete the topic.";
+        let next_step = "Run `klamm mirror status` for the cause.";
         findings.push(Harm::Risk.finding("mirror_failing", problem, next_step).failing());
     }
     let (late, failing): (Vec<_>, Vec<_>) =
@@ -35,7 +35,7 @@ pub fn check_mirror(MirrorReport { name, problems, topics, groups, .. }: MirrorR
         findings.push(Harm::Risk.finding(
             "mirror_missed_records",
             problem,
-            "To accept that, run klamm mirror approve.",
+            "To accept that, run `klamm mirror approve`.",
         ));
     }
     if groups.iter().any(|group| group.is_left_behind) {
@@ -48,7 +48,7 @@ pub fn check_mirror(MirrorReport { name, problems, topics, groups, .. }: MirrorR
     }
     if let Some(topic) = topics.iter().find(|topic| topic.is_forced) {
         let problem = format!("Topic {} keeps growing since the forced promotion of mirror {name}.", topic.name);
-        let advice = "Check its retention and cleanup policy, then run klamm mirror approve.";
+        let advice = "Check its retention and cleanup policy, then run `klamm mirror approve`.";
         findings.push(Harm::Risk.finding("mirror_cleanup_paused", problem, advice));
     }
     if !failing.is_empty() || !problems.is_empty() {

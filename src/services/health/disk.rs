@@ -24,7 +24,7 @@ pub(super) fn check_space(broker: &Examined<'_>) -> Option<Finding> {
     (space.free_bytes < space.total_bytes / 100 * FREE_PERCENT_MIN).then(|| {
         let problem =
             format!("The disk is nearly full: {} of {} are free.", bytes(space.free_bytes), bytes(space.total_bytes));
-        let next_step = "Lower the retention of the largest topics, or enlarge the disk.";
+        let next_step = "Enlarge the disk, or shorten the retention of topics.";
         Harm::Risk.finding("disk_full", problem, next_step).at("topics?sort=-size")
     })
 }
@@ -46,15 +46,14 @@ pub(super) fn check_offline(broker: &Examined<'_>) -> Option<Finding> {
     };
     let harm = if offline.iter().all(has_other_leader) { Harm::Risk } else { Harm::Outage };
     let problem = format!("This broker cannot open {}.", partitions(&offline));
-    let next_step =
-        "Find the failed disk or damaged file in the broker's log, and check the logs with klamm log verify.";
+    let next_step = "Find the failed disk or damaged file in the broker's log.";
     Some(harm.finding("offline_partitions", problem, next_step).at(format!("topics/{}", first.topic)))
 }
 
 pub(super) fn check_damage(broker: &Examined<'_>) -> Option<Finding> {
     let damaged @ 1.. = broker.partitions.damaged().len() else { return None };
     let problem = format!("Replicas with damaged records: {}.", count(damaged));
-    Some(Harm::Risk.finding("damaged_replicas", problem, "Check the disk, and run klamm cluster health."))
+    Some(Harm::Risk.finding("damaged_replicas", problem, "Run `klamm cluster health`."))
 }
 
 pub(super) fn check_flushes(broker: &Examined<'_>) -> Option<Finding> {
@@ -92,9 +91,12 @@ pub(super) fn check_retention(broker: &Examined<'_>) -> Option<Finding> {
 
 pub(super) fn check_timestamps(broker: &Examined<'_>) -> Option<Finding> {
     let blocked = broker.partitions.online().into_iter().filter(|partition| partition.is_retention_blocked());
+    // The mark outlasts a change of the settings.
+    let blocked = blocked.filter(|partition| partition.config().retention.is_some());
     let name = blocked.map(|partition| partition.topic_partition().clone()).min()?;
     let problem = format!("A record in {name} has a timestamp in the future, which stops retention by time.");
-    let next_step = "Correct the producer's clock, and set retention.bytes or delete the records.";
+    let next_step =
+        "Correct the producer's clock. Until that timestamp has passed, retention.bytes can limit the topic.";
     Some(Harm::Risk.finding("retention_blocked", problem, next_step).at(format!("topics/{}/settings", name.topic)))
 }
 
@@ -105,7 +107,7 @@ pub(super) fn check_leftovers(StrayFiles { lost_files, strays, truncated }: Stra
             "Directories ending in -truncated-stray, with records that a follower has set aside: {}.",
             count(truncated)
         );
-        let next_step = "The records may be lost for consumers. Put them back with klamm cluster set-aside.";
+        let next_step = "The records may be lost for consumers. Put them back with `klamm cluster set-aside`.";
         findings.push(Harm::Risk.finding("records_set_aside", problem, next_step));
     }
     if lost_files > 0 {
@@ -113,7 +115,7 @@ pub(super) fn check_leftovers(StrayFiles { lost_files, strays, truncated }: Stra
         findings.push(Harm::Notice.finding(
             "lost_files",
             problem,
-            "List or discard them with klamm cluster set-aside.",
+            "List or discard them with `klamm cluster set-aside`.",
         ));
     }
     if strays > 0 {
@@ -121,7 +123,7 @@ pub(super) fn check_leftovers(StrayFiles { lost_files, strays, truncated }: Stra
             "Directories ending in -stray, with partitions that are not assigned to this broker, or with uncommitted records: {}.",
             count(strays)
         );
-        let next_step = "List, put back or discard them with klamm cluster set-aside.";
+        let next_step = "List, put back or discard them with `klamm cluster set-aside`.";
         findings.push(Harm::Notice.finding("stray_directories", problem, next_step));
     }
     findings

@@ -60,11 +60,10 @@ pub(super) fn classify(cause: &Cause) -> (Harm, &'static str) {
 
 pub(super) fn advice(cause: &Cause, survey: &Survey) -> String {
     match cause {
-        Cause::Broker(id, BrokerFault::Down(_)) => format!(
-            "Start broker {id}, or check its address. If its disk or its machine is lost, start a node with the same ID and an empty data \
-             directory.{}",
-            removal_step(*id, survey).map_or_else(String::new, |command| format!(" To remove it for good instead, run `klamm cluster {command}`."))
-        ),
+        Cause::Broker(id, BrokerFault::Down(_)) => match removal_step(*id, survey) {
+            Some(command) => format!("Start broker {id}, or check its address. To remove it for good, run `klamm cluster {command}`."),
+            None => format!("Start broker {id}, or check its address. If its disk is lost, give it an empty data directory."),
+        },
         Cause::Broker(id, BrokerFault::Waiting) => {
             format!("Leave broker {id} running. If it does not respond when a controller is active, check its log.")
         }
@@ -82,31 +81,27 @@ pub(super) fn advice(cause: &Cause, survey: &Survey) -> String {
         // The broker's own finding names the topics, and the remedy.
         Cause::Broker(_, BrokerFault::AtMaxSize) => String::new(),
         Cause::Broker(id, BrokerFault::SlowDisk(_)) => format!(
-            "Check the disk of broker {id}. Producers wait for fewer syncs with a larger \
-             batch.size, and for none with acks=1. With KLAMM_STORAGE_SYNC=background nobody waits, but a power failure can lose records."
+            "Check the disk of broker {id}."
         ),
         Cause::Broker(id, BrokerFault::Behind) => {
-            format!("Wait for broker {id} to catch up. If its lag in `klamm cluster` does not shrink, check its log and the network between the brokers.")
+            format!("Wait for broker {id} to catch up. If its lag in `klamm cluster` does not shrink, check its log.")
         }
         Cause::FailedLink(from, to) => format!(
-            "Check the network and the firewalls from broker {from} to broker {to}, and the address that broker {to} advertises to \
-             other brokers."
+            "Check the network from broker {from} to the address that broker {to} advertises."
         ),
         Cause::SecondCluster(_) => {
-            "Clients may write to either cluster. Stop the nodes of the one that you give up, and run `klamm cluster rejoin` on each of \
-             them, with its --config, or --data-dir and --controllers. Their records are set aside."
+            "Stop the nodes of the cluster that you give up, and run `klamm cluster rejoin` on each. Their records are set aside."
                 .into()
         }
         Cause::OlderMetadata => {
-            "If this lasts, stop all nodes, and run `klamm cluster recover` on a controller, with its --config or --data-dir. Do not \
-             just restart brokers or elect leaders: that can hide the fault, and lose records."
+            "If this lasts, stop all nodes, and run `klamm cluster recover` on a controller. A mere restart or election can lose records."
                 .into()
         }
         Cause::NoController if survey.without_controller < RECOVERY_ADVISED_AFTER => NO_MAJORITY.into(),
-        Cause::NoController => format!(
-            "{NO_MAJORITY} If most of them are lost, stop a remaining one, and run `klamm cluster recover` there, with its --config or \
-             --data-dir."
-        ),
+        Cause::NoController => {
+            "Start a majority of the controllers, or check their network. If most are lost, stop a survivor, and run `klamm cluster recover` there."
+                .into()
+        }
         Cause::Voter(id) => format!(
             "Start controller {id}, or check its log. If it is gone for good, run `klamm cluster remove-controller {id}`."
         ),
@@ -140,7 +135,10 @@ mod tests {
         for (seconds, is_advised) in [(59, false), (60, true)] {
             let survey = Survey { without_controller: Duration::from_secs(seconds), ..Survey::default() };
             let text = advice(&Cause::NoController, &survey);
-            assert!(text.starts_with(NO_MAJORITY) && text.contains("klamm cluster recover") == is_advised, "{text}");
+            assert!(
+                text.starts_with("Start a majority") && text.contains("klamm cluster recover") == is_advised,
+                "{text}"
+            );
         }
     }
 }

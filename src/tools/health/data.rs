@@ -59,8 +59,7 @@ impl Examination {
         for (id, found) in self.each() {
             if found.has_new_directory {
                 let advice = format!(
-                    "If the earlier data directory of broker {id} still exists, start the broker with it. Change one \
-                     node at a time, and wait until it is ready."
+                    "If the earlier data directory of broker {id} still exists, start the broker with it, one node at a time."
                 );
                 add(
                     (Harm::Risk, "new_directory"),
@@ -108,8 +107,7 @@ impl Examination {
             add((Harm::Risk, "wrong_clock"), format!("the clock of node {node} is {by} {direction} {others}"), advice);
         }
         if let missing @ [_, ..] = &self.set_aside(|kind| kind == SetAsideKind::Missing)[..] {
-            let advice = "When these partitions have leaders, run `klamm cluster set-aside --put-back --to set-aside`. It puts the \
-                          records back at their offsets, or else into the topic set-aside.";
+            let advice = "When these partitions have leaders, run `klamm cluster set-aside --put-back --to set-aside`.";
             add(
                 (Harm::Risk, SET_ASIDE),
                 format!("records that may have been acknowledged were set aside from {}", names(missing.to_vec())),
@@ -241,7 +239,7 @@ fn damage(damaged: DamagedPartition) -> Located {
         Some(id) => {
             format!("Broker {id} may have a good copy. If it does not return, run `klamm cluster skip-damage --force`.")
         }
-        None => "Run `klamm cluster skip-damage`. It takes what other replicas or a bucket have, and gives up the other damaged records.".into(),
+        None => "Run `klamm cluster skip-damage`. It gives up the damaged records that have no good copy.".into(),
     };
     let finding = Harm::Risk.finding("damaged_replicas", damaged.to_string(), advice);
     Located {

@@ -19,8 +19,7 @@ impl Examination {
             let reach = if *seconds == 0 { "less than 1 s".into() } else { duration(Duration::from_secs(*seconds)) };
             let problem =
                 format!("max_size has shortened topic {topic}: it reaches back {reach}, less than its retention.");
-            let next_step =
-                "To keep more, raise max_size or shorten other topics. `klamm cluster capacity` shows what each needs.";
+            let next_step = "To keep more, raise max_size. `klamm cluster capacity` shows what each topic needs.";
             Harm::Notice.finding("topic_shortened", problem, next_step).at("capacity")
         }));
         if let others @ 1.. = reaches.len().saturating_sub(NAMED_MAX) {
@@ -38,8 +37,7 @@ impl Examination {
         let (large, most) = rooms().max_by_key(|(_, room)| room.bytes)?;
         (least.bytes / 2 < most.bytes / 3).then(|| {
             let problem = format!(
-                "Broker {small} has room for {} under max_size, and broker {large} for {}. Once it leads a partition, the other replicas \
-                 delete what it has deleted.",
+                "Broker {small} has room for {} under max_size, and broker {large} for {}, so it shortens the partitions that it leads.",
                 bytes(least.bytes),
                 bytes(most.bytes)
             );

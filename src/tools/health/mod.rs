@@ -22,8 +22,7 @@ use std::time::Duration;
 pub const NAMED_MAX: usize = 10;
 /// The kind of the finding about partitions without a leader.
 pub const NO_LEADER: &str = "no_leader";
-const ELECTION: &str = "A partition gets a leader when all brokers that may have its records run with their own data directories. If \
-                        that will not happen, run `klamm cluster elect`: it shows what would be lost, and elects the best copies.";
+const ELECTION: &str = "If a missing broker or data directory will not return, run `klamm cluster elect`. It first shows what would be lost.";
 
 /// What the cluster and its brokers report.
 pub struct Examination {

@@ -1,6 +1,7 @@
 //! The console: as programs use it. `interop` has the tests in a browser. `src/broker/tests/console.rs` tests it with damaged logs.
 
 mod administration;
+mod advice;
 mod certificates;
 mod client_metrics;
 pub mod cluster;

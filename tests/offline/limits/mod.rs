@@ -1,5 +1,6 @@
 //! `[storage] max_size` and `[node] max_memory`.
 
+mod advice;
 mod capacity;
 mod generator;
 mod memory;

@@ -1,10 +1,12 @@
 //! Checks the source code for what the compiler cannot:
 //!
 //! * Only `system` depends on the operating system.
+//! * The texts of [`findings`] are short.
 //! * No folder is crowded ([`folders`]).
 //! * The modules of `storage` form [`layers`].
 //! * Log lines use consistent field names ([`log_fields`]), and the macros that give them their target.
 
+mod findings;
 mod folders;
 mod layers;
 mod log_fields;

@@ -220,7 +220,7 @@ fn log_changes(previous: Option<&SizeReport>, report: &SizeReport) {
             limit_bytes = max_bytes,
             bytes = report.spared_bytes,
             topics = report.spared_names(),
-            "records that must be kept fill four fifths of max_size; rejecting new ones. Raise max_size, or delete data"
+            "records that must be kept fill four fifths of max_size; rejecting new ones. Run `klamm cluster health`"
         );
     }
     if limit_bytes < max_bytes && previous.is_none_or(|previous| previous.limit_bytes == previous.max_bytes) {

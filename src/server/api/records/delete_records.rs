@@ -97,8 +97,7 @@ async fn delete(services: &Services, topic: &str, wanted: &DeleteRecordsPartitio
     if partition.topic_partition().topic.is_internal() {
         return Err(ErrorCode::InvalidTopicException);
     }
-    let follows_source = partition.config().mirrored.as_ref().is_some_and(|mirrored| mirrored.follows_log_start());
-    if !partition.config().deletes || follows_source {
+    if !partition.config().allows_trim() {
         return Err(ErrorCode::PolicyViolation);
     }
     let to = match wanted.offset {
