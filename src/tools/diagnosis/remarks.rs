@@ -105,17 +105,11 @@ impl Case<'_> {
         } else if let unknown @ 1.. = lag.unknown_partitions() {
             let fact = format!("has an unknown lag in {}, because no leader responds", counted(unknown, "partition"));
             Remark::new("unknown_lag", Weight::Summary, fact, "Run `klamm cluster health`.")
-        } else if behind.is_empty() {
-            Remark::new(
-                "all_committed",
-                Weight::Summary,
-                if unread == 0 {
-                    "has committed all records"
-                } else {
-                    "has committed all records, apart from transaction markers"
-                },
-                "",
-            )
+        } else if behind.is_empty() && !lag.partitions.is_empty() {
+            // Without members, it is unknown which further partitions the group reads.
+            let place = if lag.members == 0 { " where it has a commit" } else { "" };
+            let markers = if unread == 0 { "" } else { ", apart from transaction markers" };
+            Remark::new("all_committed", Weight::Summary, format!("has committed all records{place}{markers}"), "")
         } else if lag.members == 0 {
             self.without_members()
         } else if !self.is_stable() {

@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * each time counts from one observation to a later one, so the truth is at least as long;
-//! * a member that advances in any partition is busy, and its other partitions only wait;
+//! * a member that advances in any partition is busy, and its other partitions only wait, unless a member has timed out there;
 //! * a partition without a commit raises no alarm by time alone, because its consumer may have started at the end.
 
 use crate::applications::query::{ABANDONED_MS, IDLE_MS_MIN, Losses, Next, Wait};
@@ -17,8 +17,8 @@ use std::sync::Arc;
 pub(super) const POLL_INTERVAL_MS_DEFAULT: u64 = 300_000;
 /// A member that hangs leaves as its interval runs out. Its last commit and the observations can make that look so much earlier.
 const EARLY_MS_MAX: u64 = 30_000;
-/// It can also have worked for a while before, without a commit.
-const LATE_MS_MAX: u64 = 60_000;
+/// It can also have worked for a while before without a commit, and some clients let their session expire instead of leaving.
+const LATE_MS_MAX: u64 = 90_000;
 /// A longer time between two observations counts only if the same member had the partition at both.
 const UNOBSERVED_MS_MAX: u64 = 60_000;
 /// How long a group is remembered without members or observations. Kubernetes waits up to five minutes between two starts.
@@ -155,7 +155,10 @@ impl Watched {
             let any = || advanced_by.values().next().filter(|_| owner.is_none());
             if let Some(advanced) = advanced_by.get(&owner).or_else(any) {
                 position.advancing = owner.map(|_| (*advanced).clone());
-                position.idle = Idle::default();
+                // The successor of a member that hung works elsewhere until it reaches the same record.
+                if !position.idle.has_timed_out {
+                    position.idle = Idle::default();
+                }
             }
             position.records = lags.get(name).and_then(|lag| lag.records()).unwrap_or(position.records);
         }
@@ -376,6 +379,17 @@ mod tests {
             group.commits = [Some(6); 2];
             assert_eq!(group.after(10), NONE);
         }
+    }
+
+    #[test]
+    fn a_successor_that_advances_elsewhere_does_not_end_the_alarm() {
+        let mut group = Group::new(Some(0), ["a", "b"]);
+        for commit in 1..=29 {
+            group.commits[0] = Some(commit);
+            group.after(10);
+        }
+        (group.commits[0], group.owners[1]) = (Some(1000), Some("a"));
+        assert_eq!(group.after(20), [1]);
     }
 
     #[test]
