@@ -120,7 +120,7 @@ groups:
         for: 1m
         annotations:
           summary: "Data that must be kept fills most of max_size on {{ $labels.instance }}"
-          description: At four fifths, Klamm rejects writes. Raise max_size, or delete data of compacted topics and those without retention.
+          description: At four fifths, Klamm rejects writes. Raise max_size. `klamm cluster health` names the topics.
       - alert: KlammGroupMissedRecords
         expr: klamm_max_size_missed_records > 0
         annotations:
