@@ -31,6 +31,7 @@ mod recent_producers;
 mod refusals;
 mod requests;
 mod silent_brokers;
+mod transactional_producers;
 
 #[cfg(test)]
 use klamm_base::system;

@@ -4,6 +4,8 @@
 //! * memory and the rate of log lines are bounded, whatever clients send;
 //! * a refusal that repeats allocates nothing here, except for its log line once a minute.
 
+mod unknown_topics;
+
 use crate::runtime::logging::warn;
 use crate::security::{Operation, Principal, Resource};
 use crate::types::text::{argument, count, duration, name, quoted};
@@ -16,6 +18,7 @@ use std::mem::discriminant;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::Instant;
+use unknown_topics::UnknownTopics;
 
 const ENTRIES_MAX: usize = 256;
 /// How long a refusal is a finding after its last occurrence.
@@ -61,7 +64,10 @@ pub(crate) struct Refusal<'a> {
 
 /// The recent refusals of a node.
 #[derive(Debug, Default)]
-pub struct Refusals(Mutex<Recent>);
+pub struct Refusals {
+    recent: Mutex<Recent>,
+    pub(crate) unknown_topics: UnknownTopics,
+}
 
 #[derive(Debug, Default)]
 struct Recent {
@@ -95,7 +101,7 @@ impl Refusals {
 
     /// Returns how often this has been refused, if that is to be logged now.
     fn count(&self, refusal: &Refusal<'_>, now: Instant) -> Option<u64> {
-        let Recent { entries, lines } = &mut *self.0.lock();
+        let Recent { entries, lines } = &mut *self.recent.lock();
         // A new Deny rule must replace the advice to grant the permission, so both causes share an entry.
         let cause = refusal.cause.without_denial();
         let operation = if let Cause::MissingPermission(operation) = cause { operation.code() } else { 0 };
@@ -125,7 +131,7 @@ impl Refusals {
 
     /// The latest first.
     pub(crate) fn findings(&self) -> Vec<Finding> {
-        let recent = self.0.lock();
+        let recent = self.recent.lock();
         let mut entries = Vec::from_iter(recent.entries.values().filter(|entry| entry.last_at.elapsed() < KEPT));
         entries.sort_by_key(|entry| Reverse(entry.last_at));
         let named = entries.iter().take(NAMED_MAX).map(|Entry { finding, count: times, last_at, .. }| {
@@ -294,7 +300,7 @@ mod tests {
     async fn a_flood_of_names_is_bounded_in_memory_lines_and_findings() {
         let refusals = Refusals::default();
         assert_eq!((0..1000).filter_map(|topic| count(&refusals, &topic.to_string())).count(), LINES_MAX);
-        assert_eq!(refusals.0.lock().entries.len(), ENTRIES_MAX);
+        assert_eq!(refusals.recent.lock().entries.len(), ENTRIES_MAX);
         assert_eq!(refusals.findings().len(), NAMED_MAX + 1);
     }
 }

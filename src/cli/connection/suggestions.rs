@@ -3,6 +3,7 @@
 use crate::client::{Cluster, Error};
 use crate::failure::Failure;
 use crate::terminal::printable;
+use crate::tools::diagnosis::explain_missing_group;
 use crate::types::most_similar;
 use crate::wire::ErrorCode;
 use std::time::Duration;
@@ -19,7 +20,8 @@ pub(super) async fn add_suggestion(cluster: &Cluster, failure: &mut Failure) {
             similar_topic(cluster, name).await
         }
         Some(("group", name)) if refused.code == ErrorCode::GroupIdNotFound.code() => {
-            similar_group(cluster, name).await
+            let hints = [similar_group(cluster, name).await, clients_without_group(cluster).await];
+            hints.into_iter().flatten().reduce(|similar, clients| format!("{similar}. {clients}"))
         }
         _ => None,
     };
@@ -38,4 +40,10 @@ pub(crate) async fn similar_group(cluster: &Cluster, name: &str) -> Option<Strin
     let groups = timeout(TIMEOUT, cluster.admin().all_groups()).await.ok()?.ok()?;
     let similar = most_similar(name, groups.keys().map(String::as_str))?;
     Some(format!("the most similar group is {}", printable(similar)))
+}
+
+/// Names the clients that may have failed to create a group, because their topics do not exist.
+async fn clients_without_group(cluster: &Cluster) -> Option<String> {
+    // The brokers leave out what the user may not describe.
+    timeout(TIMEOUT, explain_missing_group(&cluster.admin(), &|_| true)).await.ok()?
 }

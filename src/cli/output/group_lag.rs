@@ -3,8 +3,8 @@
 use crate::client::admin::{Admin, Group, GroupLag, PartitionLag};
 use crate::client::{Error, check};
 use crate::tools::diagnosis::{Facts, Remark, Weight, diagnose};
-use crate::types::TimestampMs;
 use crate::types::text::counted;
+use crate::types::{GroupKind, TimestampMs};
 use crate::wire::ErrorCode;
 use crate::{Failure, printable};
 use std::time::Duration;
@@ -27,7 +27,11 @@ pub(crate) async fn check_exists(admin: &Admin, group: &str) -> Result<(), Failu
 /// The diagnosis of a group. Call it before the times are added.
 pub(crate) async fn diagnosis(admin: &Admin, group: &Group, lag: &GroupLag) -> Vec<Remark> {
     // The brokers leave out what the user may not describe.
-    diagnose(&Facts::gather(admin, group, lag, &|_| true).await)
+    let mut facts = Facts::gather(admin, group, lag, &|_| true).await;
+    if group.kind == GroupKind::Share {
+        facts.share_statuses = admin.share_statuses(group.id.as_str()).await;
+    }
+    diagnose(&facts)
 }
 
 /// Prints the remarks with a wanted weight on standard error, and says if the lag is incomplete.

@@ -34,6 +34,7 @@ use crate::runtime::{BlockingPermits, Clock, Task};
 use crate::security::Authorizer;
 use crate::share_partition::SharePartitions;
 use crate::tier::Tier;
+use crate::transactional_producers::TransactionalProducers;
 use crate::types::{BrokerId, Offset, TRANSACTIONS_TOPIC};
 use crate::wire::ErrorCode;
 use crate::wire::api::NodeRole;
@@ -176,6 +177,7 @@ pub struct Services {
     pub registry: OnceLock<Weak<dyn SchemaRegistry>>,
     pub(super) sessions: FetchSessions,
     pub(super) producer_ids: ProducerIds,
+    pub(super) transactional_producers: TransactionalProducers,
     repair_schedule: Arc<tokio::sync::Mutex<Schedule>>,
 }
 
@@ -228,6 +230,7 @@ impl Services {
             registry: OnceLock::new(),
             sessions,
             producer_ids: ProducerIds::default(),
+            transactional_producers: TransactionalProducers::default(),
             context,
         }
     }

@@ -1,5 +1,6 @@
 //! What only a broker can see of the applications that use it. `klamm_tools::diagnosis` puts it into words.
 
+pub mod clients;
 pub mod missed;
 mod progress;
 pub mod query;

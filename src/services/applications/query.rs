@@ -34,6 +34,12 @@ pub enum Query {
     Clients,
     /// The names of the topics that the broker's `max_size` has shortened.
     ShortenedTopics,
+    /// A list of each [`UnknownTopic`](super::clients::UnknownTopic) that clients have kept asking this broker for.
+    UnknownTopics,
+    /// For the coordinator: the same list for what the members of a group subscribe to, however briefly.
+    UnknownSubscriptions(String),
+    /// For a leader: the [`NamedClient`](super::clients::NamedClient) that last began a transaction with this producer id, or null.
+    TransactionalProducer(i64),
 }
 
 /// What a coordinator has observed of a group.
@@ -186,6 +192,9 @@ impl query::Query for Query {
             Query::Group(id) => Permission::On(Operation::Describe, Resource::Group(id)),
             Query::Troubles | Query::Backlogs | Query::DeadLetterTopics | Query::ShortenedTopics => Permission::None,
             Query::Clients => Permission::On(Operation::Describe, Resource::Cluster),
+            Query::UnknownTopics => Permission::None,
+            Query::UnknownSubscriptions(id) => Permission::On(Operation::Describe, Resource::Group(id)),
+            Query::TransactionalProducer(_) => Permission::DescribeOrClusterAction,
         }
     }
 }

@@ -296,7 +296,8 @@ impl SharePartitions {
                 }
                 let (topic, index) = id_of(partition);
                 let named = (ShareKey { group: id.clone(), topic, partition: index }, partition.clone());
-                let inherited = (group.settings.clone(), known.map(|share| share.totals()).unwrap_or_default());
+                let from_now = || ShareTotals { since_ms: Some(self.cx.clock.now().0), ..ShareTotals::default() };
+                let inherited = (group.settings.clone(), known.map_or_else(from_now, |share| share.totals()));
                 let share = SharePartition::start(&self.cx, named, inherited, self.stopped.child_token());
                 group.shares.insert((topic, index), share.clone());
                 Some(share)

@@ -1,10 +1,12 @@
 //! The input of a diagnosis, and the requests that gather it.
 
-use crate::client::admin::{Admin, Group, GroupLag, PartitionLag, partition_key};
+use super::{WantedTopic, transactions, unknown_topics};
+use crate::client::admin::{Admin, Group, GroupLag, PartitionLag, ShareStatuses, partition_key};
 use crate::client::security::Resource;
 use crate::client::{Destination, Isolation, OffsetSpec, Partition};
 use crate::types::{GroupKind, Offset};
 use kafka_protocol::messages::MetadataRequest;
+use klamm_services::applications::clients::NamedClient;
 use klamm_services::applications::query::{GroupReport, Next, Query, shortened_topics};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -23,6 +25,11 @@ pub struct Facts<'a> {
     pub shortened: BTreeSet<String>,
     /// By producer id.
     pub transactional_ids: HashMap<i64, String>,
+    /// By producer id.
+    pub transactional_clients: HashMap<i64, NamedClient>,
+    pub unknown_topics: Vec<WantedTopic>,
+    /// What the leaders report about a share group. The caller adds it, because it also shows it.
+    pub share_statuses: ShareStatuses,
     /// The number of partitions of each topic, if the group may read an empty one.
     pub topics: BTreeMap<String, usize>,
     /// Whether the lag in the topics that the group reads has grown throughout the last minutes.
@@ -41,6 +48,9 @@ impl<'a> Facts<'a> {
             starts: HashMap::new(),
             shortened: BTreeSet::new(),
             transactional_ids: HashMap::new(),
+            transactional_clients: HashMap::new(),
+            unknown_topics: Vec::new(),
+            share_statuses: ShareStatuses::new(),
             topics: BTreeMap::new(),
             is_growing: false,
             client_report: None,
@@ -50,6 +60,7 @@ impl<'a> Facts<'a> {
     /// Adds what the brokers know. A request that fails leaves its facts unknown.
     pub async fn gather(admin: &Admin, group: &'a Group, lag: &'a GroupLag, is_visible: IsVisible<'_>) -> Facts<'a> {
         let mut facts = Facts::new(group, lag);
+        facts.unknown_topics = unknown_topics::gather(admin, group, lag, is_visible).await;
         if group.kind == GroupKind::Share {
             return facts;
         }
@@ -63,6 +74,7 @@ impl<'a> Facts<'a> {
             let mut open = admin.coordinated_transactions().await.found;
             open.retain(|one| is_visible(Resource::TransactionalId(one.id.as_str())));
             facts.transactional_ids.extend(open.into_iter().map(|one| (one.producer_id.0, one.id.to_string())));
+            facts.transactional_clients = transactions::clients(admin, &facts.report, is_visible).await;
         }
         let mut by_topic = lag.partitions.chunk_by(|one, next| one.partition.topic == next.partition.topic);
         if by_topic.any(|partitions| partitions.iter().all(|lag| lag.end == Some(Offset::ZERO))) {
@@ -103,7 +115,7 @@ async fn report(admin: &Admin, id: &str) -> Option<GroupReport> {
     Query::Group(id.into()).ask(admin, coordinator).await.ok()?
 }
 
-async fn topics(admin: &Admin) -> BTreeMap<String, usize> {
+pub(super) async fn topics(admin: &Admin) -> BTreeMap<String, usize> {
     let all = |version| MetadataRequest::default().with_topics((version == 0).then(Vec::new));
     let topics = admin.router().ask(Destination::AnyBroker, all).await.map(|found| found.topics).unwrap_or_default();
     topics.into_iter().filter_map(|topic| Some((topic.name?.to_string(), topic.partitions.len()))).collect()

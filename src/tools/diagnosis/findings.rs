@@ -2,7 +2,7 @@
 //!
 //! The console and the command each fill [`Applications`]: the console from what its page has gathered, the command with queries.
 
-use super::{Facts, IsVisible, Weight, diagnose};
+use super::{Facts, IsVisible, Weight, diagnose, unknown_topics};
 use crate::client::admin::{Admin, ask_each};
 use crate::client::security::Resource;
 use crate::client::{Destination, Error};
@@ -61,6 +61,7 @@ pub async fn application_findings(
         let problem = format!("More groups that make no progress: {}.", count(unnamed.len()));
         findings.push(Harm::Delay.finding("more_stuck_groups", problem, "Run `klamm lag`.").at("groups"));
     }
+    findings.extend(unknown_topics::findings(admin, is_visible).await);
     findings.extend(backlog_findings(backlogs));
     findings.extend(dead_letters(admin, &dead_letter_topics).await.unwrap_or_default());
     findings
@@ -73,7 +74,7 @@ pub async fn troubles(admin: &Admin, coordinators: &[i32]) -> Vec<Trouble> {
     troubles
 }
 
-async fn ask_all<T: DeserializeOwned>(admin: &Admin, brokers: &[i32], query: &Query) -> Vec<T> {
+pub(super) async fn ask_all<T: DeserializeOwned>(admin: &Admin, brokers: &[i32], query: &Query) -> Vec<T> {
     let ask = |broker: i32| async move { Ok(query.ask::<Vec<T>>(admin, broker).await?.unwrap_or_default()) };
     ask_each(brokers.to_vec(), ask).await.found
 }

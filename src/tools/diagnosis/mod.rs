@@ -6,13 +6,17 @@
 mod facts;
 mod findings;
 mod progress;
+mod queues;
 mod remarks;
 #[cfg(test)]
 mod tests;
+mod transactions;
+mod unknown_topics;
 
 pub use facts::{Facts, IsVisible};
 pub use findings::{Applications, application_findings, troubles};
 pub use remarks::diagnose;
+pub use unknown_topics::{WantedTopic, explain_missing_group};
 
 /// A part of a diagnosis.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +28,8 @@ pub struct Remark {
     pub fact: String,
     /// What that can mean, or what to do, in whole sentences. It can be empty.
     pub advice: String,
+    /// The text and the address of a link to the console's page with the details.
+    pub link: Option<(&'static str, String)>,
 }
 
 /// How important a remark is.
@@ -41,7 +47,7 @@ pub enum Weight {
 
 impl Remark {
     fn new(kind: &'static str, weight: Weight, fact: impl Into<String>, advice: impl Into<String>) -> Remark {
-        Remark { kind, weight, fact: fact.into(), advice: advice.into() }
+        Remark { kind, weight, fact: fact.into(), advice: advice.into(), link: None }
     }
 
     pub fn is_alarm(&self) -> bool {

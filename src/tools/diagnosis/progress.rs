@@ -6,7 +6,7 @@ use super::remarks::NAMED_MAX;
 use super::{Facts, Remark, Weight};
 use crate::client::Partition;
 use crate::client::admin::PartitionLag;
-use crate::types::text::{counted, duration, list, name};
+use crate::types::text::{counted, duration, encoded, list, name};
 use klamm_services::applications::query::{IDLE_MS_MIN, Losses, LostMember, Next, Wait};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
@@ -105,15 +105,18 @@ impl<'a> Waits<'a> {
         let wait = at_transaction.max_by_key(|wait| (wait.is_overdue, wait.for_ms))?;
         let Next::Transaction { first_offset, producer_id } = wait.next else { return None };
         let id = self.facts.transactional_ids.get(&producer_id);
+        let link = id.map(|id| ("Open the transaction", format!("transactions?q={}", encoded(id))));
         let id = id.map(|id| format!(" (transactional ID {})", name(id))).unwrap_or_default();
         let fact = format!(
             "waits for an open transaction: producer {producer_id}{id} has kept it open for {}, from offset {first_offset} of {} on",
             time(wait.for_ms),
             partitions(&[wait])
         );
-        let advice = "Consumers with isolation.level=read_committed cannot read past it. Check that producer, and see `klamm txn list`.";
+        let client = self.facts.transactional_clients.get(&producer_id);
+        let advice = client.map(|client| format!("Client {client} began it. ")).unwrap_or_default()
+            + "Consumers with isolation.level=read_committed cannot read past it. Check that producer, and see `klamm txn list`.";
         let weight = if wait.is_overdue { Weight::Alarm("group_waits") } else { Weight::Warning };
-        Some(Remark::new("open_transaction", weight, fact, advice))
+        Some(Remark { link, ..Remark::new("open_transaction", weight, fact, advice) })
     }
 
     /// No alarm, because the commits advance, or there is nothing to commit.

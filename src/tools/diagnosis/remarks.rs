@@ -3,7 +3,7 @@
 //! Invariant: a fact states only what the brokers know. They cannot know what a consumer has read, only what it has committed.
 
 use super::progress::Waits;
-use super::{Facts, Remark, Weight};
+use super::{Facts, Remark, Weight, queues, unknown_topics};
 use crate::client::Partition;
 use crate::client::admin::{Member, ONLY_MARKERS, PartitionLag, partition_key};
 use crate::types::text::{counted, list, name};
@@ -20,7 +20,7 @@ pub(super) const NAMED_MAX: usize = 3;
 /// The remarks about a group, the most important first.
 pub fn diagnose(facts: &Facts<'_>) -> Vec<Remark> {
     if facts.group.kind == GroupKind::Share {
-        return Vec::new();
+        return queues::remarks(facts);
     }
     if facts.group.id.as_str() == REDRIVE_GROUP {
         let fact = "records which dead letters were sent back by a redrive";
@@ -38,9 +38,16 @@ pub fn diagnose(facts: &Facts<'_>) -> Vec<Remark> {
     let partitions = facts.lag.partitions.iter().map(|lag| (partition_key(&lag.partition), lag)).collect();
     let assigned = facts.group.members.iter().flat_map(|member| &member.partitions).map(partition_key).collect();
     let case = Case { facts, partitions, assigned };
+    let unknown_topics = unknown_topics::remarks(facts);
+    // Other remarks could only say that the group has nothing to read.
+    if facts.lag.partitions.is_empty() && !unknown_topics.is_empty() {
+        return unknown_topics;
+    }
     let mut remarks = Waits::new(facts, &case.partitions).remarks();
     remarks.extend(case.uncommitted());
     let is_explained = remarks.iter().any(|remark| remark.weight != Weight::Hint);
+    let after_alarms = remarks.iter().take_while(|remark| remark.is_alarm()).count();
+    remarks.splice(after_alarms..after_alarms, unknown_topics);
     remarks.extend(case.state().or_else(|| case.backlog().filter(|_| !is_explained)));
     remarks.extend(case.missed());
     remarks.extend([case.empty_topics(), case.first_commit(), case.idle_members()].into_iter().flatten());

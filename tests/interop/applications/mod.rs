@@ -1,6 +1,7 @@
 //! Klamm says why an application is stuck. Real clients have the faults, and the broker has a manual clock.
 
 mod groups;
+mod names;
 mod producers;
 
 use crate::external::python::program_in;
@@ -45,6 +46,11 @@ struct Stage {
 impl Stage {
     /// Starts the broker, and runs these commands.
     fn start(commands: &str) -> Stage {
+        Stage::start_with("", commands)
+    }
+
+    /// The same with more lines in the section `[kafka]`.
+    fn start_with(settings: &str, commands: &str) -> Stage {
         let mut program = program_in("confluent-kafka", "confluent_kafka_puppets");
         let directory = tempfile::tempdir().unwrap();
         let flags = Flags {
@@ -53,7 +59,7 @@ impl Stage {
             data_dir: Some(directory.path().display().to_string()),
             ..Flags::default()
         };
-        let config = BrokerConfig::parse("klamm.toml", CONFIGURATION, &flags).unwrap();
+        let config = BrokerConfig::parse("klamm.toml", &format!("{CONFIGURATION}{settings}"), &flags).unwrap();
         let clock = Clock::manual(Clock::system().now());
         let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
         let broker = runtime.block_on(Broker::start_with(config, clock.clone(), Disk::system())).unwrap();

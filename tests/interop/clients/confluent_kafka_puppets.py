@@ -9,13 +9,15 @@ import sys
 import time
 from typing import Any
 
-from confluent_kafka import Consumer, Producer
-from confluent_kafka_base import consumer, delivered, producer
+import confluent_kafka_share as share
+from confluent_kafka import Consumer, KafkaError, Producer, ShareConsumer
+from confluent_kafka_base import admin, consumer, delivered, producer
 from harness import eventually
 
 consumers: dict[str, Consumer] = {}
 assignments: dict[str, int] = {}
 producers: dict[str, Producer] = {}
+share_consumers: list[ShareConsumer] = []
 
 
 def join(client: str, group: str, topic: str, settings: dict[str, Any]) -> None:
@@ -68,6 +70,30 @@ def work_too_long(client: str, rounds: int, seconds: float) -> None:
 
 def close(client: str) -> None:
     consumers.pop(client).close()
+
+
+def subscribe_to_unknown(client: str, group: str, topic: str, protocol: str) -> None:
+    """Starts a consumer of a topic that does not exist. One with the classic protocol has then received the broker's error."""
+    if protocol == "share":
+        share_consumers.append(share.join(group, topic, client_id=client))
+        return
+    consumers[client] = consumer(client_id=client, group_id=group, group_protocol=protocol)
+    consumers[client].subscribe([topic])
+    if protocol == "classic":
+        (message,) = eventually(lambda: consumers[client].consume(1, 0.1))
+        assert message.error().code() == KafkaError.UNKNOWN_TOPIC_OR_PART, message.error()
+
+
+def look_up(topic: str) -> None:
+    """Asks once for a topic that does not exist, as an administrator does. librdkafka then repeats the request by itself."""
+    error = admin().list_topics(topic, timeout=20).topics[topic].error
+    assert error.code() == KafkaError.UNKNOWN_TOPIC_OR_PART, error
+
+
+def fail_in_queue(group: str, topic: str, deliveries: int) -> None:
+    """Takes this many deliveries from a queue. Rejects the record `bad`, releases `slow`, and accepts the others."""
+    with share.join(group, topic) as member:
+        share.take(member, deliveries, bad=share.REJECT, slow=share.RELEASE)
 
 
 def begin(transactional_id: str, topic: str) -> None:

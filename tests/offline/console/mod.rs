@@ -18,6 +18,7 @@ mod reading;
 mod records;
 mod secured_cluster;
 mod speed;
+mod unknown_topics;
 mod whole_cluster;
 
 use crate::support::console::{record, start, topic_with};

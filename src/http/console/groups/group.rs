@@ -3,6 +3,7 @@
 //! Each part of the page is a field of [`GroupPage`] with a function that renders it.
 
 use super::lookup::{FoundGroup, find};
+use super::remarks;
 use super::row::{GroupRow, behind, rows};
 use super::share_group::{self, SharePage};
 use super::tasks::{self, TaskRow};
@@ -10,7 +11,7 @@ use crate::client::admin::{Group, GroupLag, Member, PartitionLag};
 use crate::client_metrics::ClientReport;
 use crate::console::html::chart::{Chart, Unit, charts};
 use crate::console::html::form::{Form, hidden};
-use crate::console::html::layout::{Head, Section, advice, live, tile};
+use crate::console::html::layout::{Head, Section, live, tile};
 use crate::console::html::table::{Column, first, paged, table};
 use crate::console::html::text::{count, name};
 use crate::console::page::Page;
@@ -24,11 +25,9 @@ use crate::tools::losses;
 use crate::types::{GroupKind, TimestampMs, TopicPartition};
 use crate::wire::dead_letter_headers::REDRIVE_GROUP;
 use maud::{Html, html};
-use serde::{Serialize, Serializer};
-use serde_json::json;
+use serde::Serialize;
 use std::collections::{BTreeSet, HashMap};
 
-const SUBJECT: &str = "The group";
 /// The modes of a reset, which are those of `kafka-consumer-groups --reset-offsets`.
 const MODES: [(&str, &str); 6] = [
     ("earliest", "the first offset"),
@@ -45,7 +44,7 @@ pub(super) struct GroupPage {
     coordinator: i32,
     assignor: String,
     diagnosis: String,
-    #[serde(serialize_with = "list_remarks")]
+    #[serde(serialize_with = "remarks::list")]
     remarks: Vec<Remark>,
     /// Empty if the coordinator does not report the history of the lag.
     charts: Vec<Chart>,
@@ -147,7 +146,7 @@ fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
             has_alarm: remarks.iter().any(Remark::is_alarm),
             ..rows(request, std::slice::from_ref(&lag), &reports).remove(0)
         },
-        diagnosis: Vec::from_iter(remarks.iter().map(|remark| remark.text(SUBJECT))).join(" "),
+        diagnosis: remarks::text(&remarks),
         remarks,
         reporting,
         charts: report.map(chart).into_iter().collect(),
@@ -156,11 +155,6 @@ fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
         tasks: (described.kind == GroupKind::Streams).then(|| tasks::rows(&described, &lag)),
         assignor: described.assignor,
     }
-}
-
-fn list_remarks<S: Serializer>(remarks: &[Remark], serializer: S) -> Result<S::Ok, S::Error> {
-    let listed = |one: &Remark| json!({"kind": one.kind, "is_alarm": one.is_alarm(), "text": one.text(SUBJECT)});
-    serializer.collect_seq(remarks.iter().map(listed))
 }
 
 /// What the members that have unread records report about themselves.
@@ -234,9 +228,7 @@ impl Page for GroupPage {
     fn render(&self, request: &PageRequest) -> Html {
         html! {
             (live("figures", html! {
-                @for remark in &self.remarks {
-                    p.diagnosis { (SUBJECT) " " (remark.fact) ". " (advice(&remark.advice)) }
-                }
+                (remarks::render(&self.remarks))
                 dl.tiles {
                     (tile("State", self.group.condition()))
                     (tile("Members", count(self.group.members)))

@@ -12,6 +12,7 @@ use crate::error::HttpError;
 use crate::lag::{add_offsets, first_unread_time, unread_since};
 use crate::security::{Operation, Resource};
 use crate::snapshot;
+use crate::tools::diagnosis::explain_missing_group;
 use crate::types::{GroupId, GroupKind, OFFSETS_TOPIC, TopicName, TopicPartition};
 use crate::wire::{ErrorCode, name_of};
 use axum::http::StatusCode;
@@ -71,11 +72,12 @@ pub(super) fn find(request: &PageRequest) -> Result<FoundGroup, HttpError> {
     request.authorize(Operation::Describe, Resource::Group(id))?;
     let unknown = || {
         let all = names(request);
-        HttpError::unknown_name(
-            "group",
-            id,
-            all.iter().map(GroupId::as_str).filter(|id| request.may_describe(Resource::Group(id))),
-        )
+        let is_visible = |resource: Resource<'_>| request.may_describe(resource);
+        let visible = all.iter().map(GroupId::as_str).filter(|id| is_visible(Resource::Group(id)));
+        let mut error = HttpError::unknown_name("group", id, visible);
+        let explanation = request.wait(explain_missing_group(&request.admin, &is_visible));
+        error.message.extend(explanation.map(|sentences| format!(" {sentences}")));
+        error
     };
     let coordinator = coordinator(request, id)?.ok_or_else(unknown)?;
     let group = match request.wait(request.admin.describe_group(id)) {

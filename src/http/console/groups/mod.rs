@@ -5,6 +5,7 @@ mod group;
 mod list;
 mod lookup;
 mod offsets;
+mod remarks;
 mod row;
 mod settings;
 mod share_group;

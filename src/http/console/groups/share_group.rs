@@ -1,5 +1,6 @@
 //! Share groups: their rows in lists of groups, and the page of one, with what is in flight, what waits, and why.
 
+use super::remarks;
 use super::row::{GroupRow, state};
 use super::settings::head;
 use crate::client::admin::{Group, GroupLag, ShareStatuses};
@@ -11,6 +12,7 @@ use crate::console::html::text::{count, counted, name};
 use crate::console::page::Page;
 use crate::console::request::PageRequest;
 use crate::security::{Operation, Resource};
+use crate::tools::diagnosis::{Facts, Remark, diagnose};
 use crate::types::{GroupId, TimestampMs};
 use maud::{Html, html};
 use serde::Serialize;
@@ -22,7 +24,12 @@ type Statuses = HashMap<GroupId, ShareStatuses>;
 #[derive(Serialize)]
 pub(super) struct SharePage {
     pub(super) group: GroupRow,
+    /// The remarks, and then `delivery`.
     diagnosis: String,
+    #[serde(serialize_with = "remarks::list")]
+    remarks: Vec<Remark>,
+    #[serde(skip)]
+    delivery: Option<String>,
     dead_letter_topic: Option<String>,
     members: Vec<MemberRow>,
     /// The largest lag first.
@@ -54,6 +61,8 @@ struct PartitionRow {
     /// Since the last change of leader.
     redelivered: Option<u64>,
     dead_letters: Option<u64>,
+    /// The failed records that got no dead letter.
+    given_up: Option<u64>,
 }
 
 /// The rows of share groups.
@@ -103,13 +112,20 @@ fn partitions(group: &GroupLag, statuses: &Statuses) -> Vec<PartitionRow> {
             dead_letter_error: status.and_then(|status| status.dead_letter_error.clone()),
             redelivered: led.map(|led| led.totals.redelivered),
             dead_letters: led.map(|led| led.totals.dead_letters),
+            given_up: led.map(|led| led.totals.dropped),
         }
     });
     rows.collect()
 }
 
 pub(super) fn build(request: &PageRequest, described: &Group, lag: &GroupLag) -> SharePage {
-    let mut partitions = partitions(lag, &statuses(request, std::slice::from_ref(lag)));
+    let mut statuses = statuses(request, std::slice::from_ref(lag));
+    let mut partitions = partitions(lag, &statuses);
+    let is_visible = |resource: Resource<'_>| request.may_describe(resource);
+    let remarks = diagnose(&Facts {
+        share_statuses: statuses.remove(&lag.id).unwrap_or_default(),
+        ..request.wait(Facts::gather(&request.admin, described, lag, &is_visible))
+    });
     partitions.sort_by_key(|partition| std::cmp::Reverse(partition.lag));
     let members = described.members.iter().map(|member| MemberRow {
         id: member.id.clone(),
@@ -120,8 +136,13 @@ pub(super) fn build(request: &PageRequest, described: &Group, lag: &GroupLag) ->
     let group = row(lag, &partitions);
     let image = request.services().image();
     let dead_letter_topic = image.group_configs.get(&group.id).and_then(|settings| settings.get(DEAD_LETTER_TOPIC));
+    // A group whose topics do not exist has no partitions, and the remarks say why.
+    let delivery =
+        explain_delivery(group.members, &partitions).filter(|_| !partitions.is_empty() || remarks.is_empty());
     SharePage {
-        diagnosis: diagnosis(&group, &partitions),
+        diagnosis: format!("{} {}", remarks::text(&remarks), delivery.as_deref().unwrap_or_default()).trim().to_owned(),
+        remarks,
+        delivery,
         dead_letter_topic: dead_letter_topic.filter(|topic| request.may_describe(Resource::Topic(topic))).cloned(),
         members: members.collect(),
         group,
@@ -129,19 +150,23 @@ pub(super) fn build(request: &PageRequest, described: &Group, lag: &GroupLag) ->
     }
 }
 
-fn diagnosis(group: &GroupRow, partitions: &[PartitionRow]) -> String {
+/// Why records are not finished. `None` if all are, which a remark says.
+fn explain_delivery(members: usize, partitions: &[PartitionRow]) -> Option<String> {
     if let Some(error) = partitions.iter().find_map(|partition| partition.dead_letter_error.as_ref()) {
-        return format!("Dead letters cannot be written: {error}.");
+        return Some(format!("Dead letters cannot be written: {error}."));
     }
     let waiting: i64 = partitions.iter().filter_map(|partition| partition.waiting).sum();
-    match (group.known_lag, partitions.iter().find_map(|partition| partition.oldest.as_ref())) {
-        _ if partitions.iter().all(|partition| partition.lag.is_none()) => {
+    let lag: i64 = partitions.iter().filter_map(|partition| partition.lag).sum();
+    let unknown = partitions.iter().filter(|partition| partition.lag.is_none()).count();
+    Some(match (lag, partitions.iter().find_map(|partition| partition.oldest.as_ref())) {
+        _ if unknown == partitions.len() => {
             "The lag is unknown: the group has no start offsets yet, or their coordinator is unavailable.".into()
         }
-        (0, _) => "The group has finished all records.".into(),
-        _ if group.members == 0 => {
-            "The group has no members, so nothing is being delivered. Start its consumers.".into()
+        (0, _) if unknown == 0 => return None,
+        (0, _) => {
+            format!("The lag is unknown in {}. The others have no unfinished records.", counted(unknown, "partition"))
         }
+        _ if members == 0 => "The group has no members, so nothing is being delivered. Start its consumers.".into(),
         (lag, _) if lag == waiting => {
             "All unfinished records wait for their time, for a backoff, or for an earlier record with their key.".into()
         }
@@ -151,7 +176,7 @@ fn diagnosis(group: &GroupRow, partitions: &[PartitionRow]) -> String {
         (lag, None) => {
             format!("The group has {}.", counted(lag, "unfinished record"))
         }
-    }
+    })
 }
 
 impl Page for SharePage {
@@ -165,7 +190,8 @@ impl Page for SharePage {
         };
         html! {
             (live("figures", html! {
-                p.diagnosis { (self.diagnosis) }
+                (remarks::render(&self.remarks))
+                @if let Some(delivery) = &self.delivery { p.diagnosis { (delivery) } }
                 dl.tiles {
                     (tile("Share group", state(&self.group.state)))
                     (tile("Members", count(self.group.members)))
@@ -174,6 +200,7 @@ impl Page for SharePage {
                     (tile("Waiting", sum(|row| row.waiting)))
                     (tile("Redelivered", sum(|row| row.redelivered.map(u64::cast_signed))))
                     (tile("Dead letters", sum(|row| row.dead_letters.map(u64::cast_signed))))
+                    (tile("Given up", sum(|row| row.given_up.map(u64::cast_signed))))
                 }
                 @if let Some(topic) = &self.dead_letter_topic { p { "Dead letters go to " a href=(format!("topics/{topic}")) { (topic) } "." } }
             }))
@@ -185,7 +212,7 @@ impl Page for SharePage {
 
 impl SharePage {
     fn render_partitions(&self, request: &PageRequest) -> Html {
-        const COLUMNS: [Column; 9] = [
+        const COLUMNS: [Column; 10] = [
             Column::text("Topic"),
             Column::number("Partition"),
             Column::number("Start offset"),
@@ -194,6 +221,7 @@ impl SharePage {
             Column::number("Waiting"),
             Column::number("Redelivered"),
             Column::number("Dead letters"),
+            Column::number("Given up"),
             Column::text("Oldest unfinished record"),
         ];
         let (rows, links) = paged(&request.address, &self.partitions);
@@ -210,7 +238,7 @@ impl SharePage {
                         start => (start.map_or("–".into(), count)),
                     } }
                     @for number in [row.lag, row.in_flight, row.waiting] { td.number { (number.map_or("–".into(), count)) } }
-                    @for number in [row.redelivered, row.dead_letters] { td.number { (number.map_or("–".into(), count)) } }
+                    @for number in [row.redelivered, row.dead_letters, row.given_up] { td.number { (number.map_or("–".into(), count)) } }
                     td.name {
                         (row.oldest.as_deref().map_or("–".into(), name))
                         @if let Some(held @ 1..) = row.held { " " (badge(Tone::Bad, &format!("{} held", count(held)))) }
@@ -218,7 +246,7 @@ impl SharePage {
                     }
                 } } }))
                 (links)
-                p.note { "Details appear while members fetch a partition. Redeliveries and dead letters count from its last change of leader." }
+                p.note { "Details appear while members fetch a partition. Redeliveries, dead letters and records that were given up count from its last change of leader." }
             }
         }
     }

@@ -67,6 +67,8 @@ pub enum Unfinished {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ShareTotals {
+    /// When the broker began to count, in milliseconds since 1970. Older brokers do not report it.
+    pub since_ms: Option<i64>,
     /// Deliveries, including repeated ones.
     pub delivered: u64,
     /// Repeated deliveries.

@@ -1,11 +1,12 @@
 //! Answers the queries about groups, dead letters and clients.
 
+use crate::api::topics::unknown_topics;
 use crate::api::{Call, Services};
 use crate::client::admin::Admin;
 use crate::clients::origins;
 use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
-use crate::types::{GroupId, QUOTED_BYTES_MAX, shortened};
+use crate::types::{GroupId, ProducerId, QUOTED_BYTES_MAX, shortened};
 use crate::wire::extensions::json;
 use bytes::Bytes;
 use klamm_services::applications::query::{Backlog, Query};
@@ -41,6 +42,9 @@ pub(super) async fn answer(services: &Services, call: &Call<'_>, query: Query) -
                 topics.filter(|one| call.allows(Operation::Describe, Resource::Topic(one.as_str()))),
             ))
         }
+        Query::UnknownTopics => json::encode(&unknown_topics::persistent(services, call)),
+        Query::UnknownSubscriptions(id) => json::encode(&unknown_topics::of_group(services, call, &id)),
+        Query::TransactionalProducer(id) => json::encode(&services.transactional_producers.find(ProducerId(id))),
         Query::Clients => {
             let mut origins = origins(&services.clients.all());
             for software in origins.iter_mut().filter_map(|(origin, _)| origin.software.as_mut()) {

@@ -13,6 +13,7 @@
 use super::conversions::{is_consumer_protocol_served, owned, text};
 use crate::api::errors::{ApiError, group_error};
 use crate::api::response::milliseconds;
+use crate::api::topics::unknown_topics;
 use crate::api::{Call, Services};
 use crate::coordinator::{DetailedGroupError, HeartbeatAction, HeartbeatRequest};
 use crate::security::{Operation, Resource};
@@ -57,6 +58,9 @@ async fn respond(
         call.authorize(Operation::Describe, Resource::Topic(topic.as_str())).map_err(|code| (code, None))?;
     }
     check(call.version, &request, services).map_err(|(code, message)| (code, Some(message)))?;
+    if let Some(topics) = &request.subscribed_topic_names {
+        unknown_topics::record_subscription(services, call, &group, topics.iter().map(|topic| topic.as_str()));
+    }
     let epoch = request.member_epoch;
     let request = heartbeat(call, request);
     let may_see = |topic: &str| call.allows(Operation::Describe, Resource::Topic(topic));

@@ -14,6 +14,7 @@
 
 use super::conversions::{owned, text};
 use crate::api::errors::group_error;
+use crate::api::topics::unknown_topics;
 use crate::api::{Call, Services, milliseconds};
 use crate::coordinator::{JoinReply, JoinRequest, Protocol};
 use crate::security::{Operation, Resource};
@@ -34,6 +35,7 @@ pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: JoinGr
         let protocol = (call.version < VERSION_NULLABLE_PROTOCOL).then(|| text(""));
         return JoinGroupResponse::default().with_error_code(code.code()).with_protocol_name(protocol);
     }
+    unknown_topics::record_join(services, call, &group, &request);
     let wanted = wanted(call, &request);
     // The response may take minutes.
     drop(request);

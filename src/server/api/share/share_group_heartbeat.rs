@@ -10,6 +10,7 @@ use super::{Refusal, check_enabled, code_and_message, group_refusal, plain};
 use crate::api::groups::conversions::{owned, text};
 use crate::api::groups::find_coordinator::create_share_state_topic;
 use crate::api::response::throttle_ms;
+use crate::api::topics::unknown_topics;
 use crate::api::{Call, Services};
 use crate::coordinator::ShareHeartbeat;
 use crate::security::{Operation, Resource};
@@ -41,6 +42,9 @@ async fn respond(
         call.authorize(Operation::Describe, Resource::Topic(topic.as_str())).map_err(plain)?;
     }
     check(&request).map_err(|reason| (ErrorCode::InvalidRequest, Some(reason.to_owned())))?;
+    if let Some(topics) = &request.subscribed_topic_names {
+        unknown_topics::record_subscription(services, call, &group, topics.iter().map(|topic| topic.as_str()));
+    }
     let heartbeat = ShareHeartbeat {
         member_id: request.member_id.as_str().into(),
         epoch: MemberEpoch(request.member_epoch),

@@ -18,10 +18,11 @@
 //! Source: `KafkaApis.handleTopicMetadataRequest`.
 
 use super::partition_view::{PartitionView, partitions_from};
+use super::unknown_topics;
 use crate::api::failover::{is_omitted, is_still_listed, wait_for_new_leaders};
 use crate::api::groups::find_coordinator::create_internal_topic;
 use crate::api::names::wire_name;
-use crate::api::{Call, Services, mutation_quota};
+use crate::api::{Call, Services, Software, mutation_quota};
 use crate::context::response_memory::ResponseKind;
 use crate::kraft::controller::{NewTopic, TopicError};
 use crate::metadata::{Broker, ClusterImage, Endpoint, Topic};
@@ -224,7 +225,14 @@ async fn named_topics(
             _ if forbidden.contains(&name) => unauthorized,
             Some(topic) => return described(services, &image, call, topic),
             None if TopicName::new(&name).is_err() => ErrorCode::InvalidTopicException,
-            None => ErrorCode::UnknownTopicOrPartition,
+            None => {
+                // After one look-up, an admin client of librdkafka asks every second for as long as it lives, as its producers do.
+                // Those get an error for each record. Only its consumers forbid the creation of topics.
+                if !(may_create && call.client.software.lock().as_ref().is_some_and(Software::is_librdkafka)) {
+                    unknown_topics::record_request(services, call, &name);
+                }
+                ErrorCode::UnknownTopicOrPartition
+            }
         };
         let is_internal = is_internal(&name);
         failed_topic(name, code).with_is_internal(is_internal)

@@ -9,3 +9,4 @@ pub(super) mod elect_leaders;
 pub(super) mod list_partition_reassignments;
 pub(super) mod metadata;
 mod partition_view;
+pub(super) mod unknown_topics;

@@ -56,6 +56,10 @@ impl<'a> Run<'a> {
         loop {
             let unverified = self.find_unverified(producer, partitions, from);
             if unverified.is_empty() {
+                if self.verified_roles.iter().any(|(_, role)| role.is_ok()) {
+                    let client_id = self.call.client_id.unwrap_or_default();
+                    self.services.transactional_producers.record(producer.id, client_id, self.call.client.host());
+                }
                 return CheckOutcome::Done;
             }
             if self.has_pending_batches() {
