@@ -1,5 +1,6 @@
 //! Klamm says why an application is stuck. Real clients have the faults, and the broker has a manual clock.
 
+mod generator;
 mod groups;
 mod names;
 mod producers;
