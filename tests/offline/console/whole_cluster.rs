@@ -93,7 +93,7 @@ fn three_consoles_show_the_same_figures_and_name_a_broker_that_is_down() {
     common(&consoles, "/topics", "/topics/1/records_per_second", |_| true);
     common(&consoles, "/", "/broker/charts/0/values", |rates| sum(rates) > 21.0);
     common(&consoles, "/group?id=g", "/charts/0/values", |lags| lags.as_array().unwrap().last() == Some(&json!(300.0)));
-    common(&consoles, "/group?id=g", "/diagnosis", |found| *found != "The group has 300 uncommitted records.");
+    common(&consoles, "/group?id=g", "/diagnosis", |found| *found == "The group has 300 uncommitted records.");
     assert!(consoles.iter().all(|console| console.json("/").get("missing_brokers").is_none()));
 
     brokers[2].stop();
