@@ -70,6 +70,8 @@ public class DiagnosisMember implements ConsumerRebalanceListener {
     // Returns false if the application has failed, and closes its consumer.
     boolean process(ConsumerRecords<byte[], byte[]> records) throws InterruptedException {
         Map<TopicPartition, OffsetAndMetadata> finished = new HashMap<>();
+        // The time for a record includes its commit. Otherwise, a slow broker could make a healthy member exceed its poll interval.
+        Instant due = Instant.now();
         for (var record : records) {
             logOffset("begin", record.partition(), record.offset());
             if (is("bad_record", record.partition() + ":" + record.offset())) {
@@ -81,7 +83,8 @@ public class DiagnosisMember implements ConsumerRebalanceListener {
                 }
                 return false;
             }
-            Thread.sleep(duration("record_seconds"));
+            due = due.plus(duration("record_seconds"));
+            Thread.sleep(Duration.between(Instant.now(), due));
             logOffset("end", record.partition(), record.offset());
             finished.put(new TopicPartition(record.topic(), record.partition()), new OffsetAndMetadata(record.offset() + 1));
             if (is("commits", "record")) {

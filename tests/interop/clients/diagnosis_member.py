@@ -50,11 +50,14 @@ class Member:
         self.close()
 
     def process(self, records: list[tuple[int, int]]) -> None:
+        # The time for a record includes its commit. Otherwise, a slow broker could make a healthy member exceed its poll interval.
+        due = time.time()
         for partition, offset in records:
             self.log("begin", partition=partition, offset=offset)
             if f"{partition}:{offset}" == self.words["bad_record"]:
                 self.fail()
-            time.sleep(float(self.words["record_seconds"]))
+            due += float(self.words["record_seconds"])
+            time.sleep(max(0, due - time.time()))
             self.log("end", partition=partition, offset=offset)
             if self.words["commits"] == "record":
                 self.commit({partition: offset + 1})

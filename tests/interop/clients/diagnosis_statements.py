@@ -163,7 +163,7 @@ def no_members(group: Group, span: Span, said: re.Match[str]) -> bool:
 
 @statement("rebalancing", r"is rebalancing(?:; until that is complete, its lag omits partitions without a commit)?")
 def rebalancing(group: Group, span: Span, _: re.Match[str]) -> bool:
-    """A member has come or gone, and the others have not all logged their last assignment before the next such change."""
+    """A member has come or gone, and the others have not all logged their last assignment before the next such change, or their shares are uneven."""
     changes = [time for member in group.members() for time in (member.started, *member.departure)]
     last = max((time for time in changes if time <= span.latest), default=-inf)
     # A crash causes no rebalance until the broker notices it.
@@ -171,7 +171,9 @@ def rebalancing(group: Group, span: Span, _: re.Match[str]) -> bool:
     following = min((time for time in changes if time > span.latest and time not in crashes), default=inf)
     present = [member for member in group.members() if member.may_be_in(span)]
     settled = [max((since for since, _ in member.assignments if last < since < following), default=inf) for member in present]
-    return any(time >= span.earliest for time in settled)
+    # With the consumer protocol, a member keeps its surplus until its next poll.
+    shares = [len(member.partitions(span.earliest)) for member in present]
+    return any(time >= span.earliest for time in settled) or bool(shares) and max(shares) - min(shares) > 1
 
 
 @statement("unassigned", r"has unread records in {N} partitions? without a member")
