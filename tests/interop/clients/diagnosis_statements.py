@@ -208,7 +208,7 @@ def unknown_topic(group: Group, span: Span, said: re.Match[str]) -> bool:
     """Java and kafka-python create the topic."""
     present = {member.client_id for member in group.members() if member.may_be_in(span)}
     is_missing = group.scene.plot == "misspells" and group.scene.client == "librdkafka" and said["topic"] == group.scene.subscription
-    return is_missing and said["clients"] in present and int(said["others"] or 0) < len(present) and said["similar"] == group.scene.topic
+    return is_missing and said["clients"] in present and int(said["others"] or 0) < len(present) and said["similar"] in (None, group.scene.topic)
 
 
 @statement("incomplete_lag", r"lacks any partitions without a commit, because its assignment is unknown in state (?P<state>\w+)")
