@@ -145,6 +145,7 @@ impl Watched {
         let advanced = Vec::from_iter(commits.keys().filter(|name| commits.get(*name) != self.commits.get(*name)));
         let owner_of = |name: &Partition| Some(look.as_ref()?.owners.get(name)?.id.as_str());
         let advanced_by = HashMap::<_, _>::from_iter(advanced.into_iter().map(|name| (owner_of(name), name)));
+        look.iter().for_each(|look| self.mark_timeouts(look));
         self.positions.retain(|name, position| {
             position.holds(lags.get(name).copied()) && look.as_ref().is_none_or(|look| look.may_read(name))
         });
@@ -171,6 +172,16 @@ impl Watched {
         self.has_members = lag.members > 0;
         self.observed_at = now.0;
         self.active_at = if observation.is_active { now.0 } else { self.active_at };
+    }
+
+    /// A member that has timed out has held up all its partitions, also those whose records came later. The description of a group omits
+    /// the partitions that a member has failed to give up, so those without a member count too.
+    fn mark_timeouts(&mut self, look: &Look) {
+        let timed_out = self.positions.values().filter(|position| position.is_deserted(look) && position.has_run_out());
+        let ids = HashSet::<_>::from_iter(timed_out.filter_map(|position| Some(position.owner.as_ref()?.id.clone())));
+        for position in self.positions.values_mut().filter(|_| !ids.is_empty()) {
+            position.idle.has_timed_out |= position.owner.as_ref().is_none_or(|owner| ids.contains(&owner.id));
+        }
     }
 
     /// `losses` gives the members that were lost after the coordinator had counted so many, if they are enough for an alarm.
@@ -232,8 +243,9 @@ impl Position {
         }
         let is_first = self.owner.is_none();
         let stays = self.owner.as_ref().is_some_and(|owner| look.members.contains(&owner.id));
-        if !is_first && !stays && !std::mem::replace(&mut self.has_left, true) {
-            self.add_departure();
+        if self.is_deserted(look) {
+            self.has_left = true;
+            self.idle.departures += 1;
         }
         let new = look.owners.get(name).filter(|new| self.owner.as_ref().is_none_or(|owner| owner.id != new.id));
         // At the first look, the member is taken to have had the partition since the observation before.
@@ -250,11 +262,16 @@ impl Position {
         self.idle.has_timed_out &= self.committed.is_some() || self.idle.owned_ms <= self.interval_ms() + LATE_MS_MAX;
     }
 
-    fn add_departure(&mut self) {
+    /// Whether its member is gone since the last look.
+    fn is_deserted(&self, look: &Look) -> bool {
+        !self.has_left && self.owner.as_ref().is_some_and(|owner| !look.members.contains(&owner.id))
+    }
+
+    /// Whether its member has been without progress for about its interval.
+    fn has_run_out(&self) -> bool {
         let (interval_ms, owned_ms) = (self.interval_ms(), self.idle.owned_ms);
         let is_late = self.committed.is_none() && owned_ms > interval_ms + LATE_MS_MAX;
-        self.idle.has_timed_out |= owned_ms + EARLY_MS_MAX.min(interval_ms / 2) >= interval_ms && !is_late;
-        self.idle.departures += 1;
+        owned_ms + EARLY_MS_MAX.min(interval_ms / 2) >= interval_ms && !is_late
     }
 
     fn interval_ms(&self) -> u64 {
@@ -291,13 +308,15 @@ mod tests {
     struct Group {
         watched: Watched,
         commits: [Option<i64>; 2],
+        ends: [i64; 2],
         owners: [Option<&'static str>; 2],
         seconds: i64,
     }
 
     impl Group {
         fn new(commit: Option<i64>, owners: [&'static str; 2]) -> Group {
-            let mut group = Group { commits: [commit; 2], owners: owners.map(Some), ..Group::default() };
+            let mut group =
+                Group { commits: [commit; 2], ends: [1000; 2], owners: owners.map(Some), ..Group::default() };
             group.observe();
             group
         }
@@ -309,7 +328,7 @@ mod tests {
             for (index, (commit, owner)) in (0..).zip(self.commits.into_iter().zip(self.owners)) {
                 let name = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex(index) };
                 let lag = PartitionLag::new(name, commit.map(Offset));
-                let lag = PartitionLag { start: Some(Offset(0)), end: Some(Offset(1000)), ..lag };
+                let lag = PartitionLag { start: Some(Offset(0)), end: Some(Offset(self.ends[index as usize])), ..lag };
                 partitions.extend((commit.is_some() || owner.is_some()).then_some(lag));
                 look.unread.insert(("t".into(), index), Unread::Found(Next::Record));
                 let Some(id) = owner else { continue };
@@ -390,6 +409,18 @@ mod tests {
         }
         (group.commits[0], group.owners[1]) = (Some(1000), Some("a"));
         assert_eq!(group.after(20), [1]);
+    }
+
+    #[test]
+    fn a_member_that_times_out_has_also_held_up_a_partition_whose_records_came_later() {
+        let mut group = Group::new(Some(0), ["a", "a"]);
+        group.commits[1] = Some(1000);
+        group.after(10);
+        group.after(50);
+        group.ends[1] = 1001;
+        group.after(240);
+        (group.commits[0], group.owners) = (Some(1), [Some("b"); 2]);
+        assert_eq!(group.after(80), [1]);
     }
 
     #[test]
