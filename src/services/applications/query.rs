@@ -15,7 +15,7 @@ pub const IDLE_MS_MIN: u64 = 60_000;
 /// A group without members counts as abandoned when it is further behind than a nightly job, whether or not its lag grows.
 pub(super) const ABANDONED_MS: u64 = 26 * 3_600_000;
 /// A growing lag is reported when its oldest record is older than this. Members commit only every few seconds.
-const BEHIND_MS: u64 = 30_000;
+pub const BEHIND_MS: u64 = 30_000;
 /// The same if its coordinator does not report whether it grows.
 const BEHIND_WITHOUT_TREND_MS: u64 = 300_000;
 

@@ -80,7 +80,8 @@ impl Groups {
             BTreeSet::new()
         } else if let Some(names) = &entry.last_topics.names {
             names.iter().map(ToString::to_string).collect()
-        } else if entry.offsets.is_empty() && !entry.group.protocol_type().is_empty() {
+        } else if entry.offsets.is_empty() {
+            // Its members were those of another coordinator, or the first one is about to join.
             return None;
         } else {
             BTreeSet::new()

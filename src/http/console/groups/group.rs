@@ -135,17 +135,15 @@ fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
     };
     let reporting = client_metrics::of_members(request, &described.members);
     let is_visible = |resource: Resource<'_>| request.may_describe(resource);
+    let row = rows(request, std::slice::from_ref(&lag), &reports).remove(0);
     let remarks = diagnose(&Facts {
-        is_growing: report.is_some() && reports.is_growing(&lag.id),
+        is_growing: report.is_some() && row.is_growing,
         client_report: explain_lag(&described, &lag, &reporting),
         ..request.wait(Facts::gather(&request.admin, &described, &lag, &is_visible))
     });
     GroupPage {
         coordinator,
-        group: GroupRow {
-            has_alarm: remarks.iter().any(Remark::is_alarm),
-            ..rows(request, std::slice::from_ref(&lag), &reports).remove(0)
-        },
+        group: GroupRow { has_alarm: remarks.iter().any(Remark::is_alarm), ..row },
         diagnosis: remarks::text(&remarks),
         remarks,
         reporting,

@@ -8,6 +8,7 @@ use crate::console::html::text::{count, duration, name};
 use crate::console::reports::Reports;
 use crate::console::request::PageRequest;
 use crate::types::GroupKind;
+use klamm_services::applications::query::BEHIND_MS;
 use maud::{Html, html};
 use serde::Serialize;
 use std::time::Duration;
@@ -58,7 +59,9 @@ pub(in crate::console) fn rows(request: &PageRequest, groups: &[GroupLag], repor
         known_lag: group.records(None),
         unknown_partitions: group.unknown_partitions(),
         lag_seconds: group.age(now).map(|time| time.as_secs_f64()),
-        is_growing: reports.is_growing(&group.id),
+        // When records begin to trickle into an idle topic, the few between two commits also exceed all earlier samples.
+        is_growing: reports.is_growing(&group.id)
+            && group.in_subscribed_topics().time(now).is_none_or(|age| age > Duration::from_millis(BEHIND_MS)),
         has_alarm: false,
     };
     groups.iter().map(row).collect()

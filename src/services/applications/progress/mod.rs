@@ -25,7 +25,7 @@ const FAILURES_MIN: usize = 2;
 /// The same for members that have left soon after joining. A deployment or a short job does that too.
 const BRIEF_STAYS_MIN: usize = 4;
 
-/// The groups that have uncommitted records, and have or lately had members.
+/// The groups that have members, and those with uncommitted records that lately had some.
 #[derive(Debug, Default)]
 pub struct Progress(Mutex<HashMap<GroupId, Watched>>);
 
@@ -51,7 +51,7 @@ impl Progress {
             let mut all = self.0.lock();
             let watched = all.entry(lag.id.clone()).or_default();
             watched.add(&Observation { lag, look, is_active, loss_count, now });
-            if watched.is_empty() {
+            if lag.members == 0 && !watched.has_uncommitted_records() {
                 all.remove(&lag.id);
             }
         }
@@ -59,12 +59,17 @@ impl Progress {
 
     /// Whether a group had uncommitted records at its last observation.
     pub fn is_watching(&self, group: &GroupId) -> bool {
-        self.0.lock().contains_key(group)
+        self.0.lock().get(group).is_some_and(Watched::has_uncommitted_records)
     }
 
     /// The groups for which that holds.
     pub fn watched_groups(&self) -> Vec<GroupId> {
-        self.0.lock().keys().cloned().collect()
+        self.0
+            .lock()
+            .iter()
+            .filter(|(_, watched)| watched.has_uncommitted_records())
+            .map(|(id, _)| id.clone())
+            .collect()
     }
 
     /// The partitions in which a group has not advanced between two observations. `losses` are those of the group.

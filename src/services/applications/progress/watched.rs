@@ -66,11 +66,18 @@ pub(super) enum Unread {
 #[derive(Debug, Default)]
 pub(super) struct Watched {
     /// All commits at the last observation.
-    commits: HashMap<Partition, i64>,
+    commits: HashMap<Partition, Commit>,
     positions: BTreeMap<Partition, Position>,
     has_members: bool,
     observed_at: i64,
     active_at: i64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Commit {
+    offset: i64,
+    /// The first observation with this offset.
+    since: i64,
 }
 
 /// A partition with uncommitted records, since its commit has last changed.
@@ -89,6 +96,8 @@ struct Position {
     /// The member that has the partition, or had it last.
     owner: Option<Arc<Owner>>,
     has_left: bool,
+    /// When a commit of that member has last changed, also before these records came.
+    owner_committed_at: Option<i64>,
     /// The partition in which that member has last advanced meanwhile.
     advancing: Option<Partition>,
     idle: Idle,
@@ -114,8 +123,8 @@ impl Look {
 }
 
 impl Watched {
-    pub(super) fn is_empty(&self) -> bool {
-        self.positions.is_empty()
+    pub(super) fn has_uncommitted_records(&self) -> bool {
+        !self.positions.is_empty()
     }
 
     /// A member that hangs leaves its group for good, so that is remembered until the group counts as abandoned.
@@ -141,18 +150,27 @@ impl Watched {
             return;
         }
         let lags = by_partition(lag);
-        let commits = HashMap::from_iter(lags.iter().filter_map(|(name, lag)| Some((name.clone(), lag.committed?.0))));
-        let advanced = Vec::from_iter(commits.keys().filter(|name| commits.get(*name) != self.commits.get(*name)));
         let owner_of = |name: &Partition| Some(look.as_ref()?.owners.get(name)?.id.as_str());
-        let advanced_by = HashMap::<_, _>::from_iter(advanced.into_iter().map(|name| (owner_of(name), name)));
+        let (mut commits, mut advanced_by, mut committed_at) = (HashMap::new(), HashMap::new(), HashMap::new());
+        for (name, offset) in lags.iter().filter_map(|(name, lag)| Some((name, lag.committed?.0))) {
+            let known = self.commits.get(name).copied().filter(|known| known.offset == offset);
+            advanced_by.extend(known.is_none().then(|| (owner_of(name), name)));
+            let commit = known.unwrap_or(Commit { offset, since: now.0 });
+            let latest = committed_at.entry(owner_of(name)).or_insert(commit.since);
+            *latest = commit.since.max(*latest);
+            commits.insert(name.clone(), commit);
+        }
         look.iter().for_each(|look| self.mark_timeouts(look));
         self.positions.retain(|name, position| {
             position.holds(lags.get(name).copied()) && look.as_ref().is_none_or(|look| look.may_read(name))
         });
         for (name, position) in &mut self.positions {
             look.iter().for_each(|look| position.add_look(name, look, now.0));
-            // Where the assignment is unknown, any commit may be that of its member.
             let owner = owner_of(name);
+            if owner.is_some() {
+                position.owner_committed_at = committed_at.get(&owner).copied();
+            }
+            // Where the assignment is unknown, any commit may be that of its member.
             let any = || advanced_by.values().next().filter(|_| owner.is_none());
             if let Some(advanced) = advanced_by.get(&owner).or_else(any) {
                 position.advancing = owner.map(|_| (*advanced).clone());
@@ -221,6 +239,7 @@ impl Position {
             loss_count: observation.loss_count,
             owner: None,
             has_left: false,
+            owner_committed_at: None,
             advancing: None,
             idle: Idle::default(),
         })
@@ -267,11 +286,14 @@ impl Position {
         !self.has_left && self.owner.as_ref().is_some_and(|owner| !look.members.contains(&owner.id))
     }
 
-    /// Whether its member has been without progress for about its interval.
+    /// Whether its member has been without progress for about its interval. It may hang since its last commit, before any record waited.
     fn has_run_out(&self) -> bool {
         let (interval_ms, owned_ms) = (self.interval_ms(), self.idle.owned_ms);
-        let is_late = self.committed.is_none() && owned_ms > interval_ms + LATE_MS_MAX;
-        owned_ms + EARLY_MS_MAX.min(interval_ms / 2) >= interval_ms && !is_late
+        let about_interval = interval_ms - EARLY_MS_MAX.min(interval_ms / 2)..=interval_ms + LATE_MS_MAX;
+        let quiet_ms = self.owner_committed_at.map(|at| between(at, self.seen_at));
+        about_interval.contains(&owned_ms)
+            || (self.committed.is_some()
+                && (owned_ms > interval_ms || quiet_ms.is_some_and(|quiet_ms| about_interval.contains(&quiet_ms))))
     }
 
     fn interval_ms(&self) -> u64 {
@@ -421,6 +443,17 @@ mod tests {
         group.after(240);
         (group.commits[0], group.owners) = (Some(1), [Some("b"); 2]);
         assert_eq!(group.after(80), [1]);
+    }
+
+    #[test]
+    fn a_member_that_hangs_after_its_last_commit_is_overdue_once_later_records_have_waited() {
+        let mut group = Group::new(Some(999), ["a", "a"]);
+        group.commits = [Some(1000); 2];
+        group.after(100);
+        group.ends[1] = 1001;
+        group.after(190);
+        group.owners = [None; 2];
+        assert_eq!([group.after(100), group.after(30)], [vec![], vec![1]]);
     }
 
     #[test]
