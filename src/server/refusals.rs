@@ -7,7 +7,7 @@
 mod unknown_topics;
 
 use crate::runtime::logging::warn;
-use crate::security::{Operation, Principal, Resource};
+use crate::security::{Authorizer, Operation, Principal, Resource};
 use crate::types::text::{argument, count, duration, name, quoted};
 use crate::types::{Finding, Harm, QUOTED_BYTES_MAX, is_internal, shortened};
 use parking_lot::Mutex;
@@ -46,6 +46,19 @@ pub(crate) enum Cause {
 }
 
 impl Cause {
+    /// Why the ACLs refuse an operation; `None` if they allow it.
+    pub(crate) fn for_access(
+        authorizer: &Authorizer,
+        principal: &Principal,
+        host: IpAddr,
+        needed: Operation,
+        resource: Resource<'_>,
+    ) -> Option<Cause> {
+        let denial = || authorizer.denial(principal, host, needed, resource);
+        let cause = || denial().map_or(Cause::MissingPermission(needed), |denied| Cause::Denied { needed, denied });
+        (!authorizer.allows(principal, host, needed, resource)).then(cause)
+    }
+
     /// The same for a missing permission, whether or not a rule denies it.
     fn without_denial(self) -> Cause {
         if let Cause::Denied { needed, .. } = self { Cause::MissingPermission(needed) } else { self }
@@ -82,6 +95,8 @@ struct Entry {
     /// Without the number and time of the refusals.
     finding: Finding,
     cause: Cause,
+    /// Who has asked for what: the result of [`Refusal::named`].
+    access: (Principal, IpAddr, &'static str, String),
     count: u64,
     last_at: Instant,
     logged_at: Option<Instant>,
@@ -111,8 +126,11 @@ impl Refusals {
             let oldest = *entries.iter().min_by_key(|(_, entry)| entry.last_at)?.0;
             entries.remove(&oldest);
         }
-        let new =
-            || Entry { finding: refusal.finding(), cause: refusal.cause, count: 0, last_at: now, logged_at: None };
+        let new = || {
+            let (option, name) = refusal.named();
+            let access = (refusal.principal.clone(), refusal.host, option, name.to_owned());
+            Entry { finding: refusal.finding(), cause: refusal.cause, access, count: 0, last_at: now, logged_at: None }
+        };
         let entry = entries.entry(key).or_insert_with(new);
         if now - entry.last_at >= KEPT || entry.cause != refusal.cause {
             *entry = new();
@@ -129,10 +147,17 @@ impl Refusals {
         Some(entry.count)
     }
 
-    /// The latest first.
-    pub(crate) fn findings(&self) -> Vec<Finding> {
+    /// The latest first. `cause_now` says why an operation would be refused now, if at all: rules may have changed since.
+    pub(crate) fn findings(
+        &self,
+        cause_now: impl Fn(&Principal, IpAddr, Operation, Resource<'_>) -> Option<Cause>,
+    ) -> Vec<Finding> {
         let recent = self.recent.lock();
         let mut entries = Vec::from_iter(recent.entries.values().filter(|entry| entry.last_at.elapsed() < KEPT));
+        entries.retain(|Entry { cause, access: (principal, host, option, name), .. }| {
+            let Cause::MissingPermission(operation) = cause.without_denial() else { return true };
+            cause_now(principal, *host, operation, resource_of(option, name)) == Some(*cause)
+        });
         entries.sort_by_key(|entry| Reverse(entry.last_at));
         let named = entries.iter().take(NAMED_MAX).map(|Entry { finding, count: times, last_at, .. }| {
             let age = duration(last_at.elapsed());
@@ -215,10 +240,10 @@ impl Refusal<'_> {
         match self.cause {
             Cause::TooLarge => raise("max.message.bytes"),
             Cause::LargerThanSegment => raise("segment.bytes"),
-            Cause::MissingKey => "Give each record a key, or change the topic's cleanup.policy.".into(),
-            Cause::InvalidTimestamp => "Correct the producer's timestamps, or raise the topic's \
-                                        message.timestamp.before.max.ms or message.timestamp.after.max.ms."
-                .into(),
+            Cause::MissingKey => "Give each record a key.".into(),
+            Cause::InvalidTimestamp => {
+                "Correct the producer's timestamps, which are in milliseconds, or its clock.".into()
+            }
             Cause::InvalidBatch => "Update the producer's library, or choose another compression.type there.".into(),
             Cause::Denied { .. } => "Stop or correct that client. `klamm acl list` shows the rule.".into(),
             // The client has chosen the name.
@@ -237,6 +262,16 @@ impl Refusal<'_> {
                 )
             }
         }
+    }
+}
+
+/// The reverse of [`Refusal::named`].
+fn resource_of<'a>(option: &str, name: &'a str) -> Resource<'a> {
+    match option {
+        "topic" => Resource::Topic(name),
+        "group" => Resource::Group(name),
+        "transactional-id" => Resource::TransactionalId(name),
+        _ => Resource::Cluster,
     }
 }
 
@@ -260,17 +295,21 @@ mod tests {
         refusals.count(&Refusal { resource, cause, detail: "", client_id: "app", principal, host }, Instant::now())
     }
 
+    fn unchanged(_: &Principal, _: IpAddr, operation: Operation, _: Resource<'_>) -> Option<Cause> {
+        Some(Cause::MissingPermission(operation))
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_refusal_is_logged_once_a_minute_and_is_a_finding_for_an_hour() {
         let refusals = Refusals::default();
         assert_eq!([count(&refusals, "t"), count(&refusals, "t")], [Some(1), None]);
         tokio::time::advance(SILENCE).await;
         assert_eq!(count(&refusals, "t"), Some(3));
-        let problem = &refusals.findings()[0].problem;
+        let problem = &refusals.findings(unchanged)[0].problem;
         assert!(problem.starts_with("Records for topic t from client app (User:ada at 127.0.0.1)"), "{problem}");
         assert!(problem.contains("3 times"), "{problem}");
         tokio::time::advance(KEPT).await;
-        assert_eq!(refusals.findings(), []);
+        assert_eq!(refusals.findings(unchanged), []);
     }
 
     #[test]
@@ -280,7 +319,7 @@ mod tests {
             let (refusals, resource) = (Refusals::default(), Resource::Topic("__consumer_offsets"));
             let cause = Cause::MissingPermission(operation);
             refusals.record(&Refusal { resource, cause, detail: "", client_id: "klamm", principal, host });
-            refusals.findings().len()
+            refusals.findings(unchanged).len()
         });
         assert_eq!(findings, [0, 1]);
     }
@@ -301,6 +340,6 @@ mod tests {
         let refusals = Refusals::default();
         assert_eq!((0..1000).filter_map(|topic| count(&refusals, &topic.to_string())).count(), LINES_MAX);
         assert_eq!(refusals.recent.lock().entries.len(), ENTRIES_MAX);
-        assert_eq!(refusals.findings().len(), NAMED_MAX + 1);
+        assert_eq!(refusals.findings(unchanged).len(), NAMED_MAX + 1);
     }
 }

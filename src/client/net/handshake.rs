@@ -67,7 +67,10 @@ impl fmt::Display for HandshakeError {
 fn explain(error: &TlsError, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     use AlertDescription::{BadCertificate, CertificateExpired, CertificateUnknown, UnknownCA};
     let sentence = match error {
-        TlsError::AlertReceived(UnknownCA | BadCertificate | CertificateUnknown | CertificateExpired) => {
+        TlsError::AlertReceived(CertificateExpired) => {
+            "client finds a certificate of the broker's chain expired; renew it, or correct the client's clock"
+        }
+        TlsError::AlertReceived(UnknownCA | BadCertificate | CertificateUnknown) => {
             "client does not trust the broker's certificate; add its authority to the client's trust store, and check that the \
              certificate contains the host name to which the client connects"
         }

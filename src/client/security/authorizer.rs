@@ -59,7 +59,9 @@ impl Authorizer {
     ) -> Option<Operation> {
         let decision = self.decide(principal, host, resource);
         let later = [Operation::Read, Operation::Write].into_iter().filter(|_| operation == Operation::Describe);
-        std::iter::once(operation).chain(later).find(|one| decision.denies(*one))
+        let creates_topic = operation == Operation::Create && matches!(resource, Resource::Topic(_));
+        let for_all_topics = || creates_topic.then(|| self.denial(principal, host, operation, Resource::Cluster))?;
+        std::iter::once(operation).chain(later).find(|one| decision.denies(*one)).or_else(for_all_topics)
     }
 
     /// Whether an ACL of any user applies to `resource`.

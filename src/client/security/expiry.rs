@@ -31,6 +31,7 @@ pub struct StoredCertificate {
     pub subject: String,
     pub store: StoreKind,
     pub role: CertificateRole,
+    pub valid_from: TimestampMs,
     pub expiry: Expiry,
 }
 
@@ -103,7 +104,8 @@ impl Entry<'_> {
         let (start, end) = (self.parsed.validity().not_before.timestamp(), self.end().timestamp());
         let lifetime = Duration::from_secs(u64::try_from(end - start).unwrap_or(0));
         let expiry = Expiry { end: TimestampMs(end * 1000), notice: (lifetime / NOTICE_DIVISOR).min(NOTICE_MAX) };
-        StoredCertificate { subject: distinguished_name::text(self.parsed.subject()), store: self.store, role, expiry }
+        let subject = distinguished_name::text(self.parsed.subject());
+        StoredCertificate { subject, store: self.store, role, valid_from: TimestampMs(start * 1000), expiry }
     }
 
     fn end(&self) -> ASN1Time {
@@ -151,6 +153,7 @@ fn build_chain<'a, 'b>(all: &'a [Entry<'b>]) -> Vec<&'a Entry<'b>> {
 
 fn role(chain: &[&Entry<'_>], depth: usize, all: &[Entry<'_>]) -> CertificateRole {
     let is_trusted = |link: &&Entry<'_>| all.iter().any(|one| one.store == StoreKind::Trust && one.is_copy_of(link));
+    let is_private_chain = || chain.last().is_some_and(|last| last.is_root()) && !chain.iter().any(is_trusted);
     let link = chain[depth];
     if depth == 0 {
         CertificateRole::Own
@@ -158,7 +161,7 @@ fn role(chain: &[&Entry<'_>], depth: usize, all: &[Entry<'_>]) -> CertificateRol
         CertificateRole::Anchor
     } else if chain[depth + 1..].iter().any(is_trusted) && !chain[1..depth].iter().any(is_trusted) {
         CertificateRole::Intermediate
-    } else if depth == 1 || depth == 2 && link.is_root() {
+    } else if depth == 1 || depth == 2 && link.is_root() || is_private_chain() {
         // The usual chain has one intermediate and a root.
         CertificateRole::Anchor
     } else {

@@ -190,10 +190,10 @@ impl<'a> Call<'a> {
             return Ok(());
         }
         debug!(principal = %self.client.principal, peer = %self.client.peer, api = %self.api, ?operation, ?resource, "not authorized");
-        if is_needed(self.api, operation, resource) {
-            let denial = self.client.authorizer.denial(&self.client.principal, self.client.host(), operation, resource);
-            let cause = denial
-                .map_or(Cause::MissingPermission(operation), |denied| Cause::Denied { needed: operation, denied });
+        let Client { authorizer, principal, .. } = self.client;
+        if is_needed(self.api, operation, resource)
+            && let Some(cause) = Cause::for_access(authorizer, principal, self.client.host(), operation, resource)
+        {
             self.record_refusal(resource, cause, "");
         }
         Err(match resource {

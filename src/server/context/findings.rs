@@ -2,6 +2,7 @@
 
 use super::Services;
 use crate::kraft::liveness::Leases;
+use crate::refusals::Cause;
 use crate::types::Finding;
 use klamm_services::health::copies::{check_bucket, check_mirror};
 use klamm_services::recovery::LocalData;
@@ -29,7 +30,9 @@ impl Services {
     pub fn service_findings(&self) -> Vec<Finding> {
         let mut findings = Vec::from_iter(self.mirrors.reports().into_iter().flat_map(check_mirror));
         findings.extend(self.tier.get().and_then(|bucket| check_bucket(&bucket.report())));
-        findings.extend(self.refusals.findings());
+        findings.extend(self.refusals.findings(|principal, host, operation, resource| {
+            Cause::for_access(&self.authorizer, principal, host, operation, resource)
+        }));
         findings
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::support::broker::Broker;
 use crate::support::programs::shell::Shell;
+use crate::support::wait_until;
 
 #[test]
 fn a_permission_that_a_deny_rule_withholds_is_not_offered() {
@@ -30,6 +31,10 @@ fn a_permission_that_a_deny_rule_withholds_is_not_offered() {
     expect_note("closed", "it lacks the permission Describe, and a Deny rule withholds Write", false);
     expect_note("unwritable", "a Deny rule withholds Write", false);
 
+    // The advice follows the rules at once, also if the client does not try again.
     shell.output("klamm acl create --user ANONYMOUS --deny --operation all --topic forgotten");
+    wait_until("the permission is not offered", || {
+        !shell.run("klamm cluster health").errors.contains("topic forgotten")
+    });
     expect_note("forgotten", "a Deny rule withholds Describe", false);
 }

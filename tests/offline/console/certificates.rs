@@ -141,3 +141,18 @@ fn the_notice_is_a_tenth_of_the_lifetime() {
         assert_eq!(alerts(&broker).len(), usize::from(is_due));
     }
 }
+
+#[test]
+fn a_certificate_that_is_not_valid_yet_is_an_outage() {
+    let [own, root] = ["broker", "root"].map(Party::new);
+    let broker = start(&own, &[&own.signed_by(&root, 3..300)], &[]);
+    expect(&broker, &[("outage", "CN=broker of listener SSL is valid only in")], 1);
+}
+
+#[test]
+fn each_link_of_a_chain_that_ends_in_its_own_root_counts() {
+    let [own, lower, upper, root] = ["broker", "lower", "upper", "root"].map(Party::new);
+    let links = [(&own, &lower, VALID), (&lower, &upper, VALID), (&upper, &root, EXPIRED), (&root, &root, VALID)];
+    let sent = links.map(|(party, issuer, days)| party.signed_by(issuer, days)).concat();
+    expect(&start(&own, &[&sent], &[]), &[("risk", "CN=upper in the key store of listener SSL expired")], 1);
+}
