@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * a partition that a group reads counts even without a committed offset, from its first offset;
-//! * the timestamp of each first unread record is read from the log only once.
+//! * the timestamp of each first unread record is read from the log only once, unless a transaction is open in its partition.
 
 use crate::client::admin::{GroupLag, ONLY_MARKERS, PartitionLag};
 use crate::coordinator::{GroupCoordinator, GroupState, ListedGroup};
@@ -14,13 +14,13 @@ use crate::wire::assigned_partitions;
 use std::collections::HashMap;
 use std::ops::Range;
 
-/// The transaction markers that are skipped in search of the first unread record.
-const MARKERS_MAX: usize = 16;
+/// The markers and aborted batches that are skipped in search of the first unread record.
+const SKIPPED_MAX: usize = 256;
 
 /// Computes the lag of all groups, repeatedly.
 #[derive(Debug, Default)]
 pub(super) struct Lags {
-    /// The result of the previous run, to reuse its timestamps.
+    /// The lags of the previous run whose timestamps can be reused.
     last: HashMap<GroupId, Vec<PartitionLag>>,
 }
 
@@ -37,8 +37,8 @@ impl Lags {
         listed.sort_unstable_by(|a, b| a.id.as_str().cmp(b.id.as_str()));
         let lag = |listed: ListedGroup| {
             let mut group = positions(listed, groups)?;
-            add_lags(&mut group.partitions, &last.remove(&group.id).unwrap_or_default(), hosted, broker);
-            self.last.insert(group.id.clone(), group.partitions.clone());
+            let known = add_lags(&mut group.partitions, &last.remove(&group.id).unwrap_or_default(), hosted, broker);
+            self.last.insert(group.id.clone(), known);
             Some(group)
         };
         listed.into_iter().filter_map(lag).collect()
@@ -66,9 +66,15 @@ fn positions(listed: ListedGroup, groups: &GroupCoordinator) -> Option<GroupLag>
     Some(group.with_positions(commits, assigned.into_iter(), topics.as_ref()))
 }
 
-/// Adds the offsets and times of the partitions on this broker. `last` is the group's previous lag. Both are ordered by partition.
-fn add_lags(lags: &mut [PartitionLag], last: &[PartitionLag], hosted: &HostedTopics, broker: BrokerId) {
-    let mut last = last.iter().peekable();
+/// Adds the offsets and times of the partitions on this broker. Returns the lags whose timestamp holds while their position
+/// does, which are `last` in the next run. All are ordered by partition.
+fn add_lags(
+    lags: &mut [PartitionLag],
+    last: &[PartitionLag],
+    hosted: &HostedTopics,
+    broker: BrokerId,
+) -> Vec<PartitionLag> {
+    let (mut last, mut lasting) = (last.iter().peekable(), Vec::new());
     for lag in lags {
         let name = &lag.partition;
         while last.next_if(|known| known.partition < *name).is_some() {}
@@ -79,10 +85,13 @@ fn add_lags(lags: &mut [PartitionLag], last: &[PartitionLag], hosted: &HostedTop
         if let Some(unread) = lag.unread() {
             let known =
                 known.filter(|known| known.position() == Some(unread.start)).and_then(|known| known.unread_since);
-            lag.unread_since =
-                known.filter(|since| *since != ONLY_MARKERS).or_else(|| unread_since(found, unread.start));
+            // An open transaction may still be aborted.
+            let is_final = known.is_some() || found.stable_end() >= unread.end;
+            lag.unread_since = known.or_else(|| unread_since(found, unread.start));
+            lasting.extend((is_final && lag.unread_since != Some(ONLY_MARKERS)).then(|| lag.clone()));
         }
     }
+    lasting
 }
 
 /// Adds the start and the end of a replica on this broker, unless its high watermark may be far behind the committed records.
@@ -112,9 +121,21 @@ pub(super) fn hides_records(replica: &Partition) -> bool {
             ))
 }
 
-/// [`first_unread_time`] in a partition on this broker.
+/// [`first_unread_time`] in a partition on this broker. An aborted batch counts as empty, because most consumers never get it.
 pub(super) fn unread_since(partition: &Partition, committed: Offset) -> Option<TimestampMs> {
-    first_unread_time(committed..partition.positions().high_watermark.offset, |offset| header_at(partition, offset))
+    first_unread_time(committed..partition.positions().high_watermark.offset, |offset| {
+        let batch = header_at(partition, offset)?;
+        Some(if is_aborted(partition, &batch) { BatchInfo { record_count: 0, ..batch } } else { batch })
+    })
+}
+
+fn is_aborted(partition: &Partition, batch: &BatchInfo) -> bool {
+    if !batch.attributes.is_transactional() || batch.attributes.is_control() {
+        return false;
+    }
+    let read = Read { replica: Replica::Any, bound: Bound::LastStable, ..Read::own(batch.base_offset, HEADER_BYTES) };
+    let Ok(ReadOutcome::Records(found)) = partition.read(&read) else { return false };
+    found.aborted.iter().any(|(producer, first)| *producer == batch.producer_id && *first <= batch.base_offset)
 }
 
 /// The timestamp of the first record in a range of unread offsets, approximated by its batch. Many clients do not commit past the marker
@@ -124,7 +145,7 @@ pub(super) fn first_unread_time(
     header_at: impl Fn(Offset) -> Option<BatchInfo>,
 ) -> Option<TimestampMs> {
     let mut batch = header_at(unread.start)?;
-    for _ in 0..MARKERS_MAX {
+    for _ in 0..SKIPPED_MAX {
         // Compaction can leave the header of a batch without its records.
         if !batch.attributes.is_control() && batch.record_count > 0 {
             break;

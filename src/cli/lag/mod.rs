@@ -17,11 +17,12 @@ use crate::client::admin::{Admin, Group, GroupLag, PartitionLag, ShareStatuses, 
 use crate::tools::diagnosis::{Remark, Weight};
 use crate::types::text;
 use crate::types::{GroupId, GroupKind, TimestampMs, parse_duration};
+use crate::wire::ErrorCode;
 use crate::wire::share_status::ShareStatus;
 use clap::Args;
 use klamm_config::Unit;
 use serde_json::Value;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -253,8 +254,11 @@ async fn read(admin: &Admin, arguments: &Arguments) -> Result<Vec<Reading>, Fail
         let mut lag = admin.lag(&described).await?;
         let is_share_group = lag.kind == GroupKind::Share;
         // An assignment may name a partition that was deleted, or that the user may not describe.
-        lag.partitions
-            .retain(|lag| is_share_group || lag.committed.is_some() || lag.end.is_some() || lag.is_leaderless);
+        let is_missing = |lag: &mut PartitionLag| {
+            !is_share_group && lag.committed.is_none() && lag.end.is_none() && !lag.is_leaderless
+        };
+        let missing = Vec::from_iter(lag.partitions.extract_if(.., is_missing));
+        lag.may_lack_partitions |= has_hidden_topic(admin, &described, &missing).await;
         if lag.partitions.is_empty() && !arguments.groups.is_empty() {
             check_exists(admin, &name).await?;
             eprintln!("klamm: group {} has no offsets, or only in topics that you may not describe", printable(&name));
@@ -275,6 +279,19 @@ async fn read(admin: &Admin, arguments: &Arguments) -> Result<Vec<Reading>, Fail
         add_times_if_allowed(admin, all.iter_mut().map(|group| &mut group.lag).collect()).await?;
     }
     Ok(all)
+}
+
+/// Whether members read a topic that the user may not describe. With the newer protocols, the whole group then cannot be described.
+async fn has_hidden_topic(admin: &Admin, group: &Group, missing: &[PartitionLag]) -> bool {
+    let topics = Vec::from_iter(BTreeSet::from_iter(missing.iter().map(|lag| lag.partition.topic.as_str())));
+    let error = if group.is_dead() {
+        admin.describe_group(group.id.as_str()).await.err()
+    } else if topics.is_empty() {
+        None
+    } else {
+        admin.router().leaders(&topics).await.err()
+    };
+    error.is_some_and(|error| error.error_code() == Some(ErrorCode::TopicAuthorizationFailed))
 }
 
 fn table(arguments: &Arguments, all: &[Reading], trends: &Trends) -> Table {

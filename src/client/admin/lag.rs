@@ -16,7 +16,7 @@ use std::ops::Range;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Stands for the timestamp of the first unread record if at most transaction markers are unread. Its age is always 0.
+/// Stands for the timestamp of the first unread record if at most markers and aborted records are unread. Its age is always 0.
 pub const ONLY_MARKERS: TimestampMs = TimestampMs(i64::MAX);
 /// A broker may wait for a share coordinator that is down. After this time, the positions of its share groups are unknown.
 const SHARE_POSITIONS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -31,7 +31,8 @@ pub struct GroupLag {
     pub members: usize,
     /// The partitions that the group reads or has a committed offset in, or those of a share group, ordered by topic and partition.
     pub partitions: Vec<PartitionLag>,
-    /// Whether the group may read partitions that are missing, because they have no commit and its assignment is unknown.
+    /// Whether the group may read partitions that are missing, because they have no commit and its assignment is unknown, or
+    /// because the user may not describe them.
     pub may_lack_partitions: bool,
 }
 

@@ -129,8 +129,8 @@ impl Admin {
         }
     }
 
-    /// The offset and timestamp of the first record in each range of offsets. A range without records, such as one with only the marker of a
-    /// transaction, is missing in the result.
+    /// The offset and timestamp of the first record in each range of offsets. Those of aborted transactions do not count. A range
+    /// without records, such as one with only the marker of a transaction, is missing in the result.
     pub async fn first_records(
         &self,
         mut ranges: BTreeMap<Partition, Range<i64>>,
@@ -151,9 +151,12 @@ impl Admin {
         }
         for (leader, mut ranges) in by_leader {
             let mut partition_bytes = FIRST_PARTITION_BYTES;
-            // A response has at least one whole batch, unless no partition has any.
-            while self.fetch_first(leader, &mut ranges, partition_bytes, &mut found).await? {
-                partition_bytes = (partition_bytes * 8).min(PARTITION_BYTES_MAX);
+            // The second pass reads what lies behind the start of an open transaction.
+            for isolation in [Isolation::ReadCommitted, Isolation::ReadUncommitted] {
+                // A response has at least one whole batch, unless no partition has any.
+                while self.fetch_first(leader, &mut ranges, (partition_bytes, isolation), &mut found).await? {
+                    partition_bytes = (partition_bytes * 8).min(PARTITION_BYTES_MAX);
+                }
             }
         }
         Ok(found)
@@ -164,7 +167,7 @@ impl Admin {
         &self,
         leader: i32,
         ranges: &mut BTreeMap<Partition, Range<i64>>,
-        partition_bytes: i32,
+        (partition_bytes, isolation): (i32, Isolation),
         found: &mut HashMap<Partition, (i64, i64)>,
     ) -> Result<bool, Error> {
         ranges.retain(|partition, range| !range.is_empty() && !found.contains_key(partition));
@@ -172,7 +175,7 @@ impl Admin {
             return Ok(false);
         }
         let offsets = ranges.iter().map(|(partition, range)| (partition, range.start));
-        let request = fetch_request(offsets, partition_bytes, Isolation::ReadUncommitted);
+        let request = fetch_request(offsets, partition_bytes, isolation);
         let mut has_read = false;
         for topic in self.fetch_with_patience(leader, request, TIMESTAMP_WAIT_MAX).await?.responses {
             for data in topic.partitions {
@@ -180,8 +183,10 @@ impl Admin {
                 check(data.error_code, None, format!("could not read {}-{}", partition.0, partition.1))?;
                 let Some(range) = ranges.get_mut(&partition) else { continue };
                 let batches = data.records.unwrap_or_default();
-                let chunk = Chunk::new(partition.clone(), range.start, batches, Vec::new(), Isolation::ReadUncommitted);
-                let Ok(chunk) = chunk else { continue };
+                let aborted = data.aborted_transactions.unwrap_or_default();
+                let Ok(chunk) = Chunk::new(partition.clone(), range.start, batches, aborted, isolation) else {
+                    continue;
+                };
                 chunk.each(|offset, batch, record| {
                     found.extend(
                         range.contains(&offset.0).then(|| (partition.clone(), (offset.0, record.timestamp(batch).0))),

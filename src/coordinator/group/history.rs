@@ -45,6 +45,8 @@ pub enum Departure {
     SessionTimeout,
     /// It has not done its part of a rebalance in time.
     RebalanceTimeout,
+    /// It is static, and a new process has taken its place.
+    Restarted,
 }
 
 /// A group that keeps losing members which then join again.
@@ -142,7 +144,10 @@ impl History {
         let may_have_closed = is_late && *departure == Departure::Left(None);
         let (rounds, reason) = match (explained, first) {
             (Some(reason), _) => (rounds, reason),
-            (None, Some((at, _))) => (brief_rounds, format!("left {} after it had joined", duration(at.elapsed()))),
+            (None, Some((at, _))) => {
+                let verb = if *departure == Departure::Restarted { "was restarted" } else { "left" };
+                (brief_rounds, format!("{verb} {} after it had joined", duration(at.elapsed())))
+            }
             (None, None) => return,
         };
         // Members that were lost together cause one round.
@@ -232,7 +237,7 @@ fn explain(departure: &Departure, stay: Duration, rebalance_timeout: Duration) -
         Departure::Left(None) if stay >= rebalance_timeout.mul_f32(0.9) => {
             format!("left without a reason, as clients do that close or exceed {limit}")
         }
-        Departure::Left(_) => return None,
+        Departure::Left(_) | Departure::Restarted => return None,
         Departure::SessionTimeout => "sent no heartbeat within session.timeout.ms, as after a crash".into(),
         Departure::RebalanceTimeout => format!("did not take part in a rebalance within {limit}"),
     })

@@ -90,7 +90,7 @@ pub struct Trouble {
     pub records: i64,
 }
 
-/// What follows a committed offset, apart from transaction markers.
+/// What follows a committed offset, apart from transaction markers and aborted records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Next {
     Record,

@@ -108,7 +108,7 @@ impl<'a> Waits<'a> {
         let link = id.map(|id| ("Open the transaction", format!("transactions?q={}", encoded(id))));
         let id = id.map(|id| format!(" (transactional ID {})", name(id))).unwrap_or_default();
         let fact = format!(
-            "waits for an open transaction: producer {producer_id}{id} has kept it open for {}, from offset {first_offset} of {} on",
+            "has not advanced past an open transaction: producer {producer_id}{id} has kept it open for {}, from offset {first_offset} of {} on",
             time(wait.for_ms),
             partitions(&[wait])
         );

@@ -98,7 +98,10 @@ impl Case<'_> {
         let has_records = |lag: &&PartitionLag| lag.unread().is_some() && lag.unread_since != Some(ONLY_MARKERS);
         let behind = Vec::from_iter(lag.partitions.iter().filter(has_records));
         let orphans = behind.iter().filter(|lag| !self.assigned.contains(&partition_key(&lag.partition))).count();
-        Some(if lag.may_lack_partitions {
+        Some(if lag.may_lack_partitions && (self.is_stable() || self.facts.group.is_dead()) {
+            let fact = "has an unknown lag, because it reads a topic that you may not describe";
+            Remark::new("unknown_lag", Weight::Warning, fact, "")
+        } else if lag.may_lack_partitions {
             let fact = format!(
                 "has an unknown lag, because its coordinator names no assignment in state {}",
                 name(&lag.state)
@@ -115,7 +118,7 @@ impl Case<'_> {
         } else if behind.is_empty() && !lag.partitions.is_empty() {
             // Without members, it is unknown which further partitions the group reads.
             let place = if lag.members == 0 { " where it has a commit" } else { "" };
-            let markers = if unread == 0 { "" } else { ", apart from transaction markers" };
+            let markers = if unread == 0 { "" } else { ", apart from transaction markers and aborted records" };
             Remark::new("all_committed", Weight::Summary, format!("has committed all records{place}{markers}"), "")
         } else if lag.members == 0 {
             self.without_members()
@@ -136,7 +139,8 @@ impl Case<'_> {
 
     fn without_members(&self) -> Remark {
         let Some(LostMember { client_id, reason }) = &self.facts.report.lost_member else {
-            return Remark::new("no_members", Weight::Summary, "has no members", "Start its consumers.");
+            let advice = "Start its consumers, unless they call assign(), which joins no group.";
+            return Remark::new("no_members", Weight::Summary, "has no members", advice);
         };
         let fact = format!("has no members: the last one, of client {}, {reason}", name(client_id));
         Remark::new(

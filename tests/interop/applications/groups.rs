@@ -129,6 +129,34 @@ fn a_consumer_that_fails_at_each_start_gets_an_alarm() {
 }
 
 #[test]
+fn a_static_member_that_is_restarted_again_and_again_gets_an_alarm() {
+    let mut stage = Stage::start("seq 5 | klamm produce t");
+    for _ in 0..5 {
+        assert_eq!(stage.alarms(), NONE);
+        stage.play(json!(["join", "app", "g", "t", {"group.instance.id": "one"}]));
+        stage.pass("g", 1);
+        // A static member does not leave when it closes.
+        stage.play(json!(["close", "app"]));
+    }
+    stage.expect("g", "The last one, of client app, was restarted ");
+    assert_eq!(stage.alarms(), ["group_rebalances"]);
+}
+
+#[test]
+fn aborted_records_do_not_wait_for_a_commit() {
+    let mut stage = Stage::start("seq 2 | klamm produce t");
+    stage.play(json!(["join", "app", "g", "t", {}]));
+    stage.play(json!(["read", "app", 2]));
+    stage.play(json!(["begin", "writer", "t"]));
+    stage.pass("g", 20);
+    stage.play(json!(["abort", "writer"]));
+    wait_until("the transaction has ended", || stage.diagnosis("g").contains("has committed all records"));
+    stage.pass("g", 400);
+    assert_eq!(stage.alarms(), NONE);
+    assert_eq!(stage.shell.json("klamm lag g --seconds")[0]["lag_seconds"], 0);
+}
+
+#[test]
 fn an_abandoned_group_is_a_finding_after_more_than_a_day() {
     let stage = Stage::start("seq 5 | klamm produce t; klamm group seek g -t t --to 2 -y");
     stage.pass("g", 25 * 3600);
@@ -246,11 +274,11 @@ fn a_group_behind_an_open_transaction_waits_for_its_producer_and_is_not_stuck() 
     stage.play(json!(["begin", "payments", "t"]));
     stage.pass("g", 90);
     let diagnosis = stage.expect("g", "(transactional ID payments) has kept it open for 90 s, from offset 2 of t-0 on");
-    assert!(diagnosis.starts_with("The group waits for an open transaction: producer "), "{diagnosis}");
+    assert!(diagnosis.starts_with("The group has not advanced past an open transaction: producer "), "{diagnosis}");
     assert_eq!(stage.alarms(), NONE);
     stage.pass("g", 210);
     assert_eq!(stage.alarms(), ["group_waits"]);
     stage.play(json!(["commit", "payments"]));
-    wait_until("the transaction has ended", || !stage.diagnosis("g").contains("waits"));
+    wait_until("the transaction has ended", || !stage.diagnosis("g").contains("open transaction"));
     assert_eq!(stage.alarms(), NONE);
 }

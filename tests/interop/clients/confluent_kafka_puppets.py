@@ -109,6 +109,10 @@ def commit(transactional_id: str) -> None:
     producers[transactional_id].commit_transaction(20)
 
 
+def abort(transactional_id: str) -> None:
+    producers[transactional_id].abort_transaction(20)
+
+
 for line in sys.stdin:
     name, *arguments = json.loads(line)
     globals()[name](*arguments)

@@ -7,7 +7,8 @@ use crate::support::console::{self, Console, each};
 use crate::support::group_member::HEARTBEAT;
 use crate::support::programs::shell::Shell;
 use crate::support::raw::Client;
-use crate::support::requests::{join_alone, new_group, subscription, text, topic_name};
+use crate::support::requests::{Topic, join_alone, new_group, subscription, text, topic_name};
+use crate::support::transactions::abort_commit_and_begin;
 use crate::support::wait_until;
 use bytes::Bytes;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
@@ -74,6 +75,36 @@ fn a_consumer_group_without_a_commit_keeps_its_lag_until_its_offsets_are_deleted
     let id = group.as_str();
     shell.output(&format!("klamm group seek {id} -t t -t u --to start -y; klamm group offset-delete {id} -t t -y"));
     assert_eq!(each(&shell.json(&format!("klamm lag {id} --max 0")), "topic"), json!(["u", "u"]));
+}
+
+#[test]
+fn a_new_coordinator_counts_the_partitions_in_which_the_last_members_have_not_committed() {
+    let (mut broker, _, shell, mut client, group) = start();
+    let id = group.as_str();
+    shell.output(&format!("for g in {id} assigning; do klamm group seek $g -t t:0 --to start -y; done"));
+    let member = join_alone(&mut client, &group, "t");
+    assert_eq!(client.call(&member.leave_request(), HEARTBEAT).error_code, 0);
+    broker.kill();
+    broker.restart();
+    let shell = Shell::new(broker.address());
+    shell.fails(&format!("klamm lag {id} --max 5"), 1, "is 6 records behind");
+    shell.output("klamm lag assigning --max 0");
+}
+
+#[test]
+fn aborted_records_have_no_age_but_those_of_an_open_transaction_do() {
+    let (_broker, console, shell, mut client, _) = start();
+    let topic = Topic::create_named(&mut client, topic_name("paid"), 1, &[]);
+    let producer = abort_commit_and_begin(&mut client, &topic);
+    wait_until("the open record is the last", || shell.run("klamm group seek g -t paid:0 --to 4 -y").code == Some(0));
+    let ages = || {
+        let on_page = console.json("/groups")["groups"][0]["lag_seconds"].as_f64();
+        let in_metrics = metric(&console, "kafka_consumergroup_group_max_lag_seconds{");
+        [shell.json("klamm lag g --seconds")[0]["lag_seconds"].as_f64(), on_page, in_metrics]
+    };
+    wait_until("the open record has an age", || ages().iter().all(|age| *age > Some(0.0)));
+    assert_eq!(client.call(&producer.end(false), 3).error_code, 0);
+    wait_until("the aborted record has none", || ages() == [Some(0.0); 3]);
 }
 
 #[test]
@@ -150,4 +181,9 @@ fn a_coordinator_names_only_the_topics_that_the_client_may_describe() {
     assert_eq!(topics(), r#"{"t":2}"#);
     shell.output("klamm acl create --user alice --operation read --topic t");
     wait_until("the topic is hidden", || topics() == "{}");
+    shell.fails(
+        &format!("klamm lag {} --max 100", request.groups[0].group_id.as_str()),
+        1,
+        "is unknown, and may exceed",
+    );
 }

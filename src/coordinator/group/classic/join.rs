@@ -7,6 +7,7 @@ use super::{
     ReplySender, SyncReply,
 };
 use crate::GroupError;
+use crate::group::history::Departure;
 use crate::types::MemberId;
 use klamm_base::runtime::logging::{debug, info};
 use std::time::Duration;
@@ -125,6 +126,7 @@ impl ClassicGroup {
     ) {
         let instance_id = request.instance_id.clone().expect("the member was found by its instance id");
         info!(group = %self.id, member = %id, previous_member = %former, instance = %instance_id, "static member returned");
+        cx.removed.push((former.clone(), Departure::Restarted));
         let may_skip_assignment = request.may_skip_assignment;
         let expires_at = cx.now.instant + request.session_timeout;
         let mut member = Member::new(id.clone(), request, sender, expires_at);

@@ -4,7 +4,8 @@
 //! and no member between two starts, although records wait for it. So the topics of a group's last members count for a while.
 //!
 //! Invariants:
-//! * the last topics are not in the log. After a change of the coordinator, those of a group without members are unknown;
+//! * the last topics are not in the log. After a change of the coordinator, those of a group without members are the
+//!   topics of its commits, and unknown without a commit;
 //! * a group keeps at most [`TOPICS_MAX`] of them, and does not expire before they do.
 
 use super::{Entry, Groups};
@@ -83,8 +84,11 @@ impl Groups {
         } else if entry.offsets.is_empty() {
             // Its members were those of another coordinator, or the first one is about to join.
             return None;
-        } else {
+        } else if matches!(&entry.group, Group::Classic(group) if group.protocol_type() != Some(CONSUMERS)) {
+            // Consumers that choose their partitions may read only some of a topic.
             BTreeSet::new()
+        } else {
+            entry.offsets.all().keys().map(ToString::to_string).collect()
         };
         let with_count = |name: String| {
             let count = image.topic(&name).map_or(0, |topic| topic.partitions.len());

@@ -69,6 +69,8 @@ pub(super) struct Watched {
     commits: HashMap<Partition, Commit>,
     positions: BTreeMap<Partition, Position>,
     has_members: bool,
+    /// Their ids at the last [`Look`].
+    members: HashSet<String>,
     observed_at: i64,
     active_at: i64,
 }
@@ -164,8 +166,13 @@ impl Watched {
         self.positions.retain(|name, position| {
             position.holds(lags.get(name).copied()) && look.as_ref().is_none_or(|look| look.may_read(name))
         });
+        let has_newcomer = look.as_ref().is_some_and(|look| !look.members.is_subset(&self.members));
         for (name, position) in &mut self.positions {
             look.iter().for_each(|look| position.add_look(name, look, now.0));
+            // A member that hangs does not come back. One that has started at the end, and is restarted at such a time, does.
+            if has_newcomer && position.committed.is_none() && position.idle.departures < 2 {
+                position.idle.has_timed_out = false;
+            }
             let owner = owner_of(name);
             if owner.is_some() {
                 position.owner_committed_at = committed_at.get(&owner).copied();
@@ -187,6 +194,7 @@ impl Watched {
             }
         }
         self.commits = commits;
+        look.iter().for_each(|look| self.members.clone_from(&look.members));
         self.has_members = lag.members > 0;
         self.observed_at = now.0;
         self.active_at = if observation.is_active { now.0 } else { self.active_at };
@@ -464,6 +472,16 @@ mod tests {
             group.owners = [None; 2];
             assert_eq!(group.after(400), NONE);
         }
+    }
+
+    #[test]
+    fn a_member_without_a_commit_may_be_restarted_once_as_its_interval_runs_out() {
+        let mut group = Group::new(None, ["a", "a"]);
+        group.after(310);
+        group.owners = [Some("b"); 2];
+        assert_eq!([group.after(10), group.after(290)], [NONE, NONE]);
+        group.owners = [Some("c"); 2];
+        assert_eq!(group.after(10), [0, 1]);
     }
 
     #[test]
