@@ -176,15 +176,17 @@ impl History {
         self.group_lags.get(group)
     }
 
-    /// The groups whose lag [`grows`].
-    pub(super) fn growing_groups(&self) -> impl Iterator<Item = &GroupId> {
-        self.group_lags.iter().filter(|(_, lags)| grows(lags, RECENT)).map(|(id, _)| id)
+    /// The groups whose lag has [grown](grown_from).
+    pub(super) fn growing_groups(&self) -> Growth {
+        Growth(self.group_lags.iter().filter_map(|(id, lags)| Some((id.clone(), grown_from(lags, RECENT)?))).collect())
     }
 
     /// The groups whose lag grows while they have members. That of a periodic job also grows between its runs.
-    pub(super) fn groups_falling_behind(&self) -> impl Iterator<Item = &GroupId> {
-        let falls_behind = |(id, samples): &(&GroupId, &usize)| grows(&self.group_lags[*id], RECENT.min(**samples));
-        self.samples_with_members.iter().filter(falls_behind).map(|(id, _)| id)
+    pub(super) fn groups_falling_behind(&self) -> Growth {
+        let growth = |(id, samples): (&GroupId, &usize)| {
+            Some((id.clone(), grown_from(&self.group_lags[id], RECENT.min(*samples))?))
+        };
+        Growth(self.samples_with_members.iter().filter_map(growth).collect())
     }
 
     /// The current rates of a topic.
@@ -222,11 +224,27 @@ impl History {
     }
 }
 
-/// Whether the lag of a group is growing: in this many last samples, all later values exceed all earlier ones.
-fn grows(lags: &VecDeque<i64>, samples: usize) -> bool {
+/// Groups whose lag has grown until the last sample, each with the largest of its earlier values.
+pub(super) struct Growth(HashMap<GroupId, i64>);
+
+impl Growth {
+    pub(super) fn contains(&self, group: &GroupId) -> bool {
+        self.0.contains_key(group)
+    }
+
+    /// Whether the growth still holds for a present lag. One commit since the last sample can have ended it.
+    pub(super) fn holds_for(&self, group: &GroupLag) -> bool {
+        self.0
+            .get(&group.id)
+            .is_some_and(|earlier| group.in_subscribed_topics().total().is_none_or(|lag| lag > *earlier))
+    }
+}
+
+/// A lag has grown if, in this many last samples, all later values exceed all earlier ones. Returns the largest of those.
+fn grown_from(lags: &VecDeque<i64>, samples: usize) -> Option<i64> {
     let recent: Vec<i64> = lags.iter().skip(lags.len().saturating_sub(samples)).copied().collect();
     let (earlier, later) = recent.split_at(recent.len() / 2);
-    earlier.len() >= GROWTH_MIN && earlier.iter().max() < later.iter().min()
+    earlier.iter().max().filter(|max| earlier.len() >= GROWTH_MIN && Some(*max) < later.iter().min()).copied()
 }
 
 fn push<T>(samples: &mut VecDeque<T>, sample: T) {
@@ -261,10 +279,12 @@ fn busy_time() -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::admin::PartitionLag;
+    use crate::types::{GroupKind, Offset, PartitionIndex, TopicPartition};
 
     #[test]
     fn a_lag_grows_when_all_later_values_exceed_the_earlier_ones() {
-        let grows = |lags: &[i64]| grows(&lags.iter().copied().collect(), RECENT);
+        let grows = |lags: &[i64]| grown_from(&lags.iter().copied().collect(), RECENT).is_some();
         assert!(grows(&[0, 5, 3, 9, 8, 12]));
         assert!(grows(&(0..500).collect::<Vec<_>>()));
         assert!(!grows(&[0, 5, 10]), "too few to say");
@@ -274,10 +294,31 @@ mod tests {
     }
 
     #[test]
+    fn a_commit_after_the_last_sample_ends_the_growth() {
+        let earlier = grown_from(&VecDeque::from([10, 20, 30, 40, 50, 60]), RECENT).unwrap();
+        let growth = Growth(HashMap::from([("g".into(), earlier)]));
+        let holds = |end: Option<i64>| {
+            let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex(0) };
+            growth.holds_for(&GroupLag {
+                id: "g".into(),
+                kind: GroupKind::Classic,
+                state: "Stable".into(),
+                members: 1,
+                partitions: vec![PartitionLag {
+                    end: end.map(Offset),
+                    ..PartitionLag::new(partition, Some(Offset::ZERO))
+                }],
+                may_lack_partitions: false,
+            })
+        };
+        assert_eq!([Some(30), Some(31), None].map(holds), [false, true, true]);
+    }
+
+    #[test]
     fn a_job_that_has_just_started_has_no_trend() {
         let lags = VecDeque::from_iter(0..360);
         assert_eq!(
-            [0, 1, 5, 6].map(|samples_with_members| grows(&lags, samples_with_members)),
+            [0, 1, 5, 6].map(|samples_with_members| grown_from(&lags, samples_with_members).is_some()),
             [false, false, false, true]
         );
     }

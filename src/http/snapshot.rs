@@ -1,5 +1,6 @@
 //! The state of a broker at one moment, from which metrics and pages of the console are rendered.
 
+use super::lag::Lags;
 use super::summary::{ClusterSummary, ReplicaSummary};
 use super::{AdminContext, RunningBroker, monitored};
 use crate::client::admin::GroupLag;
@@ -77,6 +78,13 @@ pub(super) fn groups(running: &RunningBroker) -> Vec<GroupLag> {
 /// The same for the [monitored](monitored::split) groups.
 pub(super) fn monitored_groups(running: &RunningBroker) -> Vec<GroupLag> {
     lags(running, monitored::split(listed_groups(running), running.context.services.clock.now()).0)
+}
+
+/// The lag of a few groups, which leaves the timestamps that are kept for all others alone.
+pub(super) fn chosen_groups(running: &RunningBroker, is_chosen: impl Fn(&ListedGroup) -> bool) -> Vec<GroupLag> {
+    let Some(services) = &running.context.services.broker else { return Vec::new() };
+    let chosen = listed_groups(running).into_iter().filter(is_chosen).collect();
+    Lags::default().update(chosen, &services.groups, &services.partitions.hosted(), services.config.node_id)
 }
 
 fn listed_groups(running: &RunningBroker) -> Vec<ListedGroup> {

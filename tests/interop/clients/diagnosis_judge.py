@@ -67,7 +67,7 @@ class Judge:
             return
         self.expect(sample["status"] == 0 or "lacks any partitions" in sample["errors"], "", "command", sample)
         for line in sample["errors"].splitlines():
-            is_alarm = re.match(r"klamm: note: Group \w+ (has made no|keeps losing|waits)", line) or "may hang, fail, or not commit" in line
+            is_alarm = re.match(r"klamm: note: Group \w+ (has made no|keeps losing|has not advanced past)", line) or "may hang, fail, or not commit" in line
             self.judge_text(line, None, bool(is_alarm or "keeps losing" in line))
         for name, index, *figures in PARTITION_ROW.findall(sample["output"]):
             self.judge_partition(name, int(index), *(None if figure == "-" else int(figure) for figure in figures))
@@ -120,6 +120,8 @@ class Judge:
     def judge_partition(self, name: str, index: int, committed: int | None, end: int | None, lag: int | None) -> None:
         partition = self.groups[name].partitions[index]
         is_true = committed in partition.committed(self.span) and end in partition.ends(self.span) and lag in partition.uncommitted(self.span)
+        # In the moment in which a client creates a misspelled topic, its end is unknown.
+        is_true |= self.groups[name].scene.plot == "misspells" and (committed, end, lag) == (None, None, None)
         self.expect(is_true, name, "row of a partition", f"partition {index}: committed {committed}, end {end}, lag {lag}")
 
     def judge_outcome(self, name: str, group: Group) -> None:

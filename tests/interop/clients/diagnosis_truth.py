@@ -149,8 +149,12 @@ class Group:
     def confirm_departures(self, time: float, partitions: set[int]) -> None:
         """A member that has crashed or hangs gives up no partition, so it is out of the group once another has one of them."""
         for member in self.members():
-            if member.ending in ("crash", "hang") and member.departure.earliest < time < member.departure.latest and partitions & member.partitions(time):
-                member.departure = Span(member.departure.earliest, time)
+            if member.ending in ("crash", "hang") and time < member.departure.latest and partitions & member.partitions(time):
+                if member.departure.earliest < time:
+                    member.departure = Span(member.departure.earliest, time)
+                elif member.started + POLL_INTERVAL < time:
+                    # The broker has removed it, because it has not finished a rebalance that began before its last poll.
+                    member.departure = Span(member.started + POLL_INTERVAL, time)
 
     def members(self, client_id: str | None = None) -> list[Member]:
         return [member for member in self.lives.values() if client_id in (None, member.client_id)]

@@ -2,16 +2,16 @@
 
 use super::report::{Load, Query, Report, TopicClient, TopicDetails, TopicFigures, TopicProducer};
 use crate::client::admin::GroupLag;
-use crate::history::{History, Sample};
+use crate::history::{Growth, History, Sample};
 use crate::metadata::Topic;
 use crate::partition::{HostedTopic, LookupError, Partition};
 use crate::server::api::{Client, Reporter, TopicAccess};
-use crate::types::{BrokerId, GroupId, PartitionIndex};
+use crate::types::{BrokerId, PartitionIndex};
 use crate::{RunningBroker, snapshot};
 use klamm_services::applications::query::Origin;
 use klamm_services::health::shares;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -26,9 +26,9 @@ impl Reporter for RunningBroker {
     }
 
     fn group_lags(&self) -> Vec<(GroupLag, bool)> {
-        let growing = HashSet::<GroupId>::from_iter(self.history.lock().groups_falling_behind().cloned());
+        let growth = self.history.lock().groups_falling_behind();
         let with_trend = |group: GroupLag| {
-            let is_growing = growing.contains(&group.id);
+            let is_growing = growth.holds_for(&group);
             (group, is_growing)
         };
         snapshot::monitored_groups(self).into_iter().map(with_trend).collect()
@@ -40,6 +40,9 @@ pub(super) fn build(running: &RunningBroker, query: &Query) -> Report {
     let mut report = Report::default();
     add_topics(&mut report, running, query);
     add_history(&mut report, &running.history.lock(), query);
+    if query.trends {
+        add_trends(&mut report, running);
+    }
     add_clients(&mut report, &running.context.server.clients(), query);
     add_reporting_clients(&mut report, running, query);
     if query.overview {
@@ -147,13 +150,21 @@ fn add_history(report: &mut Report, history: &History, query: &Query) {
             fetch_micros: series(|sample| micros(sample.fetch_time)),
         };
     }
-    if query.trends {
-        report.growing_groups = history.growing_groups().map(ToString::to_string).collect();
-        report.groups_falling_behind = Some(history.groups_falling_behind().map(ToString::to_string).collect());
-    }
     if let Some(lags) = query.group.as_deref().and_then(|id| history.group_lags(&id.into())) {
         report.lags = lags.iter().copied().collect();
     }
+}
+
+fn add_trends(report: &mut Report, running: &RunningBroker) {
+    let growing = running.history.lock().growing_groups();
+    let falling_behind = running.history.lock().groups_falling_behind();
+    let groups =
+        snapshot::chosen_groups(running, |group| growing.contains(&group.id) || falling_behind.contains(&group.id));
+    let names = |growth: &Growth| {
+        groups.iter().filter(|group| growth.holds_for(group)).map(|group| group.id.to_string()).collect()
+    };
+    report.growing_groups = names(&growing);
+    report.groups_falling_behind = Some(names(&falling_behind));
 }
 
 fn add_clients(report: &mut Report, clients: &[Arc<Client>], query: &Query) {
