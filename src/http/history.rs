@@ -22,7 +22,7 @@ pub(super) const INTERVAL: Duration = Duration::from_secs(10);
 const SAMPLES_MAX: usize = 360;
 /// Samples that count as recent: five minutes.
 const RECENT: usize = 30;
-/// The minimum number of samples in each half of the comparison in [`grows`], half a minute: fewer do not show a trend.
+/// The minimum number of samples in each half of the comparison in [`grown_from`], half a minute: fewer do not show a trend.
 const GROWTH_MIN: usize = 3;
 /// Request latencies are stored with every sixth sample, because their histograms are much larger than a [`Sample`].
 const TIMES_EVERY: usize = 6;

@@ -20,6 +20,8 @@ SAMPLE_SECONDS = 10
 TREND_SECONDS = range(30, 301, SAMPLE_SECONDS)
 # After this time without an advance, the design calls a member idle instead of busy.
 IDLE_SECONDS = 60
+# The default of group.consumer.heartbeat.interval.ms.
+HEARTBEAT_SECONDS = 5
 
 PARTS = {
     "N": r"(?P<number>\d[\d,]*)",
@@ -173,6 +175,10 @@ def rebalancing(group: Group, span: Span, _: re.Match[str]) -> bool:
     settled = [max((since for since, _ in member.assignments if last < since < following), default=inf) for member in present]
     # With the consumer protocol, a member keeps its surplus until its next poll.
     shares = [len(member.partitions(span.earliest)) for member in present]
+    # With that protocol, a member that keeps its partitions logs nothing, and confirms a newcomer's epoch with its next heartbeat.
+    has_newcomer = any(member.assignments and span.earliest - HEARTBEAT_SECONDS <= member.assignments[0][0] for member in present)
+    if group.scene.protocol == "consumer" and has_newcomer:
+        return True
     return any(time >= span.earliest for time in settled) or bool(shares) and max(shares) - min(shares) > 1
 
 
