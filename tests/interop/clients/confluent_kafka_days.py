@@ -15,6 +15,7 @@ from ordinary_days import COPIES, FINISH, IN_FLIGHT_MAX, JOB_SECONDS, LOGS, ORDE
 
 SECONDS = 20
 HANG_SECONDS = 8
+JOIN_SECONDS = 15
 
 
 def settings(servers: str) -> dict[str, Any]:
@@ -38,6 +39,14 @@ def poll(client: Consumer) -> list[Message]:
             # librdkafka never asks again (its issue 5586).
             client.assign([TopicPartition(one.topic, one.partition) for one in client.assignment()])
     return [message for message in messages if message.error() is None]
+
+
+def never_joins(client: Consumer, subscribed_at: float) -> bool:
+    """librdkafka 2.16 asks a broker for the topics before its first join. If that broker leaves the metadata, it waits without a retry."""
+    is_stuck = time.monotonic() > subscribed_at + JOIN_SECONDS and not client.memberid()
+    if is_stuck:
+        print("replaced a consumer that has no member id", flush=True)
+    return is_stuck
 
 
 def write(servers: str) -> None:
@@ -85,13 +94,13 @@ def read(group: str, seconds: float, servers: str) -> None:
 
     def be_member(client: Consumer) -> None:
         client.subscribe([ORDERS, LOGS])
-        until = math.inf
-        while time.monotonic() < until and not FINISH.is_set():
+        subscribed_at, until = time.monotonic(), math.inf
+        while time.monotonic() < until and not FINISH.is_set() and not never_joins(client, subscribed_at):
             messages = poll(client)
             for one in messages:
                 ledger.read((one.topic(), one.partition()), one.offset(), int(one.value()))
             if messages:
-                until = min(until, time.monotonic() + seconds)
+                subscribed_at, until = math.inf, min(until, time.monotonic() + seconds)
                 commit(client, ledger, messages)
         client.close()
 
@@ -154,10 +163,11 @@ def copy(servers: str) -> None:
 
     def copy_until_abort(reader: Consumer) -> None:
         reader.subscribe([ORDERS])
-        writer = writers[-1]
+        writer, subscribed_at = writers[-1], time.monotonic()
         try:
-            while not FINISH.is_set():
+            while not FINISH.is_set() and not never_joins(reader, subscribed_at):
                 if messages := poll(reader):
+                    subscribed_at = math.inf
                     transact(reader, writer, messages)
                     report(next(commits))
         except Hang:
