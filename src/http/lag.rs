@@ -66,8 +66,8 @@ fn positions(listed: ListedGroup, groups: &GroupCoordinator) -> Option<GroupLag>
     Some(group.with_positions(commits, assigned.into_iter(), topics.as_ref()))
 }
 
-/// Adds the offsets and times of the partitions on this broker. Returns the lags whose timestamp holds while their position
-/// does, which are `last` in the next run. All are ordered by partition.
+/// Adds the offsets and times of the partitions on this broker. Returns the lags whose timestamps can be reused; pass them as
+/// `last` in the next run. All lists are ordered by partition.
 fn add_lags(
     lags: &mut [PartitionLag],
     last: &[PartitionLag],

@@ -80,7 +80,7 @@ pub(super) fn monitored_groups(running: &RunningBroker) -> Vec<GroupLag> {
     lags(running, monitored::split(listed_groups(running), running.context.services.clock.now()).0)
 }
 
-/// The lag of a few groups, which leaves the timestamps that are kept for all others alone.
+/// The lag of a few groups. It does not use the cache of timestamps, which would then lose all other groups.
 pub(super) fn chosen_groups(running: &RunningBroker, is_chosen: impl Fn(&ListedGroup) -> bool) -> Vec<GroupLag> {
     let Some(services) = &running.context.services.broker else { return Vec::new() };
     let chosen = listed_groups(running).into_iter().filter(is_chosen).collect();

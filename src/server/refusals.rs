@@ -91,12 +91,32 @@ struct Recent {
 }
 
 #[derive(Debug)]
+struct Access {
+    principal: Principal,
+    host: IpAddr,
+    /// The type of the resource, as an option of `klamm acl create`.
+    option: &'static str,
+    name: String,
+}
+
+impl Access {
+    fn resource(&self) -> Resource<'_> {
+        match self.option {
+            "topic" => Resource::Topic(&self.name),
+            "group" => Resource::Group(&self.name),
+            "transactional-id" => Resource::TransactionalId(&self.name),
+            _ => Resource::Cluster,
+        }
+    }
+}
+
+#[derive(Debug)]
 struct Entry {
     /// Without the number and time of the refusals.
     finding: Finding,
     cause: Cause,
-    /// Who has asked for what: the result of [`Refusal::named`].
-    access: (Principal, IpAddr, &'static str, String),
+    /// The client and the resource, which are needed to check the ACLs again.
+    access: Access,
     count: u64,
     last_at: Instant,
     logged_at: Option<Instant>,
@@ -128,7 +148,8 @@ impl Refusals {
         }
         let new = || {
             let (option, name) = refusal.named();
-            let access = (refusal.principal.clone(), refusal.host, option, name.to_owned());
+            let access =
+                Access { principal: refusal.principal.clone(), host: refusal.host, option, name: name.to_owned() };
             Entry { finding: refusal.finding(), cause: refusal.cause, access, count: 0, last_at: now, logged_at: None }
         };
         let entry = entries.entry(key).or_insert_with(new);
@@ -154,9 +175,9 @@ impl Refusals {
     ) -> Vec<Finding> {
         let recent = self.recent.lock();
         let mut entries = Vec::from_iter(recent.entries.values().filter(|entry| entry.last_at.elapsed() < KEPT));
-        entries.retain(|Entry { cause, access: (principal, host, option, name), .. }| {
+        entries.retain(|Entry { cause, access, .. }| {
             let Cause::MissingPermission(operation) = cause.without_denial() else { return true };
-            cause_now(principal, *host, operation, resource_of(option, name)) == Some(*cause)
+            cause_now(&access.principal, access.host, operation, access.resource()) == Some(*cause)
         });
         entries.sort_by_key(|entry| Reverse(entry.last_at));
         let named = entries.iter().take(NAMED_MAX).map(|Entry { finding, count: times, last_at, .. }| {
@@ -262,16 +283,6 @@ impl Refusal<'_> {
                 )
             }
         }
-    }
-}
-
-/// The reverse of [`Refusal::named`].
-fn resource_of<'a>(option: &str, name: &'a str) -> Resource<'a> {
-    match option {
-        "topic" => Resource::Topic(name),
-        "group" => Resource::Group(name),
-        "transactional-id" => Resource::TransactionalId(name),
-        _ => Resource::Cluster,
     }
 }
 

@@ -76,16 +76,15 @@ fn check_stores(listener: &str, certificates: &[StoredCertificate], now: Timesta
     spares.sort_by_key(|one| one.expiry.end.0.abs_diff(now.0));
     let named = chain.iter().chain(spares.iter().take(SPARES_NAMED_MAX));
     let mut findings = Vec::from_iter(named.map(|one| describe(listener, one, now)));
-    findings.extend(certificates.iter().find(|one| one.role.locks_out_all() && now < one.valid_from).map(|early| {
+    if let Some(early) = certificates.iter().find(|one| one.role.locks_out_all() && now < one.valid_from) {
         let wait = duration(Duration::from_millis(early.valid_from.0.abs_diff(now.0)));
         let problem = format!(
             "The certificate {} of listener {listener} is valid only in {wait}, so clients reject it.",
             name(&early.subject)
         );
-        Harm::Outage
-            .finding("certificate", problem, "Put the previous file back, or correct this node's clock.")
-            .failing()
-    }));
+        let next_step = "Put the previous file back, or correct this node's clock.";
+        findings.push(Harm::Outage.finding("certificate", problem, next_step).failing());
+    }
     if let more @ 1.. = spares.len().saturating_sub(SPARES_NAMED_MAX) {
         let problem = format!("More certificates that expire in the stores of listener {listener}: {}.", count(more));
         findings.push(Harm::Notice.finding("certificate", problem, "The broker's log names each."));

@@ -120,8 +120,9 @@ class Judge:
     def judge_partition(self, name: str, index: int, committed: int | None, end: int | None, lag: int | None) -> None:
         partition = self.groups[name].partitions[index]
         is_true = committed in partition.committed(self.span) and end in partition.ends(self.span) and lag in partition.uncommitted(self.span)
-        # In the moment in which a client creates a misspelled topic, its end is unknown.
-        is_true |= self.groups[name].scene.plot == "misspells" and (committed, end, lag) == (None, None, None)
+        # The end of a misspelled topic is unknown while a client creates it, which is before the first assignment.
+        is_starting = not any(member.is_surely_in(self.span) for member in self.groups[name].members())
+        is_true |= self.groups[name].scene.plot == "misspells" and is_starting and (committed, end, lag) == (None, None, None)
         self.expect(is_true, name, "row of a partition", f"partition {index}: committed {committed}, end {end}, lag {lag}")
 
     def judge_outcome(self, name: str, group: Group) -> None:

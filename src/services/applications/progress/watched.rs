@@ -169,7 +169,7 @@ impl Watched {
         let has_newcomer = look.as_ref().is_some_and(|look| !look.members.is_subset(&self.members));
         for (name, position) in &mut self.positions {
             look.iter().for_each(|look| position.add_look(name, look, now.0));
-            // A member that hangs does not come back. One that has started at the end, and is restarted at such a time, does.
+            // Without a commit, a restart looks like a timeout. Only a restart brings a new member, so the first one is excused.
             if has_newcomer && position.committed.is_none() && position.idle.departures < 2 {
                 position.idle.has_timed_out = false;
             }
@@ -289,12 +289,12 @@ impl Position {
         self.idle.has_timed_out &= self.committed.is_some() || self.idle.owned_ms <= self.interval_ms() + LATE_MS_MAX;
     }
 
-    /// Whether its member is gone since the last look.
+    /// Whether its member has left since the last look.
     fn is_deserted(&self, look: &Look) -> bool {
         !self.has_left && self.owner.as_ref().is_some_and(|owner| !look.members.contains(&owner.id))
     }
 
-    /// Whether its member has been without progress for about its interval. It may hang since its last commit, before any record waited.
+    /// Whether its member has been without progress for about its interval. The hang may have begun before these records came.
     fn has_run_out(&self) -> bool {
         let (interval_ms, owned_ms) = (self.interval_ms(), self.idle.owned_ms);
         let about_interval = interval_ms - EARLY_MS_MAX.min(interval_ms / 2)..=interval_ms + LATE_MS_MAX;
