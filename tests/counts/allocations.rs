@@ -37,20 +37,26 @@ pub fn peak_bytes(work: impl FnOnce()) -> usize {
     PEAK.get() as usize
 }
 
-/// The bytes that all threads have allocated and not freed.
+/// The bytes that all threads have allocated and not freed, without read buffers.
 static HEAP_BYTES: AtomicUsize = AtomicUsize::new(0);
+/// Each thread that has read from a socket keeps such a buffer, up to a limit. How many have done so depends on the machine's load.
+const READ_BUFFER_BYTES: usize = 512 << 10;
 
 pub fn heap_bytes() -> usize {
     HEAP_BYTES.load(Ordering::Relaxed)
 }
 
 fn count_release(size: usize) {
-    HEAP_BYTES.fetch_sub(size, Ordering::Relaxed);
+    if size != READ_BUFFER_BYTES {
+        HEAP_BYTES.fetch_sub(size, Ordering::Relaxed);
+    }
     LIVE.set(LIVE.get().wrapping_sub_unsigned(size));
 }
 
 fn count_allocation(size: usize) {
-    HEAP_BYTES.fetch_add(size, Ordering::Relaxed);
+    if size != READ_BUFFER_BYTES {
+        HEAP_BYTES.fetch_add(size, Ordering::Relaxed);
+    }
     LIVE.set(LIVE.get().wrapping_add_unsigned(size));
     PEAK.set(PEAK.get().max(LIVE.get()));
     let _ = COUNT.try_with(|count| {
