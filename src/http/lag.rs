@@ -6,16 +6,11 @@
 
 use crate::client::admin::{GroupLag, ONLY_MARKERS, PartitionLag};
 use crate::coordinator::{GroupCoordinator, GroupState, ListedGroup};
-use crate::partition::{Bound, HostedTopics, Partition, Read, ReadError, ReadOutcome, Replica, Slice};
-use crate::record::{BatchInfo, HEADER_BYTES};
-use crate::types::TimestampType;
-use crate::types::{BrokerId, GroupId, GroupKind, Offset, TimestampMs, TopicPartition};
+use crate::partition::{Bound, HostedTopics, Partition, ReadError, Replica};
+use crate::types::{BrokerId, GroupId, GroupKind, TopicPartition};
 use crate::wire::assigned_partitions;
+use klamm_services::applications::unread::unread_since;
 use std::collections::HashMap;
-use std::ops::Range;
-
-/// The markers and aborted batches that are skipped in search of the first unread record.
-const SKIPPED_MAX: usize = 256;
 
 /// Computes the lag of all groups, repeatedly.
 #[derive(Debug, Default)]
@@ -116,116 +111,7 @@ pub(super) fn hides_records(replica: &Partition) -> bool {
     positions.high_watermark.offset < positions.log_end.offset
         && (replica.leadership().leader.is_none()
             || matches!(
-                replica.latest(Bound::HighWatermark, crate::partition::Replica::Leader, None),
+                replica.latest(Bound::HighWatermark, Replica::Leader, None),
                 Err(ReadError::HighWatermarkUnknown)
             ))
-}
-
-/// [`first_unread_time`] in a partition on this broker. An aborted batch counts as empty, because most consumers never get it.
-pub(super) fn unread_since(partition: &Partition, committed: Offset) -> Option<TimestampMs> {
-    first_unread_time(committed..partition.positions().high_watermark.offset, |offset| {
-        let batch = header_at(partition, offset)?;
-        Some(if is_aborted(partition, &batch) { BatchInfo { record_count: 0, ..batch } } else { batch })
-    })
-}
-
-fn is_aborted(partition: &Partition, batch: &BatchInfo) -> bool {
-    if !batch.attributes.is_transactional() || batch.attributes.is_control() {
-        return false;
-    }
-    let read = Read { replica: Replica::Any, bound: Bound::LastStable, ..Read::own(batch.base_offset, HEADER_BYTES) };
-    let Ok(ReadOutcome::Records(found)) = partition.read(&read) else { return false };
-    found.aborted.iter().any(|(producer, first)| *producer == batch.producer_id && *first <= batch.base_offset)
-}
-
-/// The timestamp of the first record in a range of unread offsets, approximated by its batch. Many clients do not commit past the marker
-/// that ends a transaction, so markers do not count. `None` also if the record has no timestamp.
-pub(super) fn first_unread_time(
-    unread: Range<Offset>,
-    header_at: impl Fn(Offset) -> Option<BatchInfo>,
-) -> Option<TimestampMs> {
-    let mut batch = header_at(unread.start)?;
-    for _ in 0..SKIPPED_MAX {
-        // Compaction can leave the header of a batch without its records.
-        if !batch.attributes.is_control() && batch.record_count > 0 {
-            break;
-        }
-        if batch.next_offset() >= unread.end {
-            return Some(ONLY_MARKERS);
-        }
-        batch = header_at(batch.next_offset())?;
-    }
-    Some(first_time(&batch)).filter(|time| time.0 >= 0)
-}
-
-/// The timestamp of a batch's first record, or a later one if the header lacks it.
-pub(super) fn first_time(batch: &BatchInfo) -> TimestampMs {
-    match batch.attributes.timestamp_type() {
-        TimestampType::CreateTime if !batch.attributes.has_delete_horizon() => batch.base_timestamp,
-        TimestampType::CreateTime | TimestampType::LogAppendTime => batch.max_timestamp,
-    }
-}
-
-/// The header of the batch that contains an offset, or of the next batch.
-pub(super) fn header_at(partition: &Partition, offset: Offset) -> Option<BatchInfo> {
-    let read = Read { replica: Replica::Any, ..Read::own(offset.max(partition.positions().log_start), HEADER_BYTES) };
-    let Ok(ReadOutcome::Records(found)) = partition.read(&read) else { return None };
-    let mut header = Vec::with_capacity(HEADER_BYTES);
-    match found.slice? {
-        Slice::Memory(bytes) => header.extend_from_slice(bytes.get(..HEADER_BYTES)?),
-        Slice::File(mut slice) => {
-            slice.length = slice.length.min(HEADER_BYTES as u64);
-            slice.read_into(&mut header).ok()?;
-        }
-    }
-    BatchInfo::parse_header(&header).ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::record::BatchBuilder;
-    use crate::types::{PartitionIndex, TopicName};
-
-    /// The lag in seconds at second 100, from offset 0 on. Each batch has one record, written in the second of its offset.
-    fn seconds(is_marker: &[bool]) -> Option<u64> {
-        /// The position and the value of the control bit in a batch.
-        const CONTROL: (usize, u8) = (22, 0x20);
-        let header_at = |offset: Offset| {
-            let mut batch =
-                BatchBuilder::new(offset).append(TimestampMs(offset.0 * 1000), None, None, &[]).build().to_vec();
-            batch[CONTROL.0] |= CONTROL.1 * u8::from(is_marker[offset.0 as usize]);
-            BatchInfo::parse_header(&batch).ok()
-        };
-        let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex(0) };
-        let end = Offset(is_marker.len() as i64);
-        let unread_since = first_unread_time(Offset::ZERO..end, header_at);
-        PartitionLag { end: Some(end), unread_since, ..PartitionLag::new(partition, Some(Offset::ZERO)) }
-            .time(TimestampMs(100_000))
-            .map(|time| time.as_secs())
-    }
-
-    #[test]
-    fn a_record_without_a_timestamp_has_no_age() {
-        let batch = BatchBuilder::new(Offset::ZERO).append(TimestampMs(-1), None, None, &[]).build();
-        let header_at = |_: Offset| Some(BatchInfo::parse_header(&batch).unwrap());
-        assert_eq!(first_unread_time(Offset::ZERO..Offset(1), header_at), None);
-    }
-
-    #[test]
-    fn transaction_markers_are_not_unread_records() {
-        assert_eq!(seconds(&[false, true]), Some(100));
-        assert_eq!(seconds(&[true, true, false, true]), Some(98));
-        assert_eq!(seconds(&[true, true]), Some(0));
-    }
-
-    #[test]
-    fn a_batch_that_compaction_has_emptied_is_not_unread() {
-        let header_at = |offset: Offset| {
-            let batch = BatchBuilder::new(offset).append(TimestampMs(offset.0), None, None, &[]).build();
-            let header = BatchInfo::parse_header(&batch).ok()?;
-            Some(BatchInfo { record_count: i32::from(offset.0 > 0), ..header })
-        };
-        assert_eq!(first_unread_time(Offset::ZERO..Offset(2), header_at), Some(TimestampMs(1)));
-    }
 }

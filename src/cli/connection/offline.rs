@@ -115,12 +115,23 @@ async fn report_missing(cluster: &mut Cluster, topic: &str, what: &str) -> Resul
 
 /// Checks that the partition that stores a group has a leader.
 pub(crate) async fn check_coordinator(cluster: &mut Cluster, group: &str) -> Result<(), Failure> {
-    let partitions = internal_partitions(cluster, OFFSETS_TOPIC).await?;
-    let hash = GroupId::from(group).java_hash().checked_abs().unwrap_or(0) as usize;
-    let Some(at) = hash.checked_rem(partitions.len()) else { return Ok(()) };
-    if Offline::among(cluster, &partitions[at..=at]).await?.is_empty() {
+    check_coordinators(cluster, &[group]).await
+}
+
+/// The same for several groups.
+pub(crate) async fn check_coordinators(cluster: &mut Cluster, groups: &[impl AsRef<str>]) -> Result<(), Failure> {
+    let partitions = if groups.is_empty() { Vec::new() } else { internal_partitions(cluster, OFFSETS_TOPIC).await? };
+    let partition_of = |group: &str| {
+        let hash = GroupId::from(group).java_hash().checked_abs().unwrap_or(0) as usize;
+        Some(&partitions[hash.checked_rem(partitions.len())?])
+    };
+    let stored =
+        Vec::from_iter(groups.iter().filter_map(|group| Some((group.as_ref(), partition_of(group.as_ref())?))));
+    if stored.is_empty() {
         return Ok(());
     }
+    let offline = Offline::among(cluster, &Vec::from_iter(stored.iter().map(|(_, at)| (*at).clone()))).await?;
+    let Some((group, (_, at))) = stored.into_iter().find(|(_, at)| offline.contains(at)) else { return Ok(()) };
     let what = format!("group {group} is stored in {OFFSETS_TOPIC}-{at}");
     Ok(check(ErrorCode::LeaderNotAvailable.code(), None, what)?)
 }

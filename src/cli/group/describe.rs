@@ -2,11 +2,11 @@
 
 use crate::Failure;
 use crate::client::Cluster;
-use crate::client::admin::{Group, GroupLag, ShareStatuses};
+use crate::client::admin::{DescribedLag, Group, GroupLag, ShareStatuses};
 use crate::input::position;
-use crate::output::group_lag::{add_times_if_allowed, diagnosis, report, seconds};
+use crate::output::group_lag::{Diagnosis, add_times_if_allowed, diagnoses, report, seconds};
 use crate::output::{Output, Table, cells, share_group};
-use crate::tools::diagnosis::Weight;
+use crate::tools::diagnosis::{Detail, Weight};
 use crate::types::{GroupKind, TimestampMs};
 use std::collections::HashMap;
 
@@ -18,12 +18,12 @@ pub async fn describe(cluster: &mut Cluster, output: Output, name: &str) -> Resu
     if group.kind == GroupKind::Streams && !output.is_for_people() {
         about.column("not ready", [group.obstacle.as_deref().into()]);
     }
-    let mut lag = admin.lag(&group).await?;
-    let remarks = diagnosis(&admin, &group, &lag).await;
+    let described = [DescribedLag { lag: admin.lag(&group).await?, group }];
+    let Diagnosis { remarks, statuses } = diagnoses(&admin, &described, Detail::Hints).await.remove(0);
+    let [DescribedLag { group, mut lag }] = described;
     let mut partitions = partitions(&group, &lag);
-    let statuses = if group.kind == GroupKind::Share { admin.share_statuses(name).await } else { ShareStatuses::new() };
     if output.is_for_people() {
-        add_times_if_allowed(&admin, vec![&mut lag]).await?;
+        add_times_if_allowed(&admin, lag.partitions.iter_mut().collect()).await?;
         let now = TimestampMs(position::now());
         partitions.column("lag seconds", lag.partitions.iter().map(|lag| seconds(lag, now).into()));
     }

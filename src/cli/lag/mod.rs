@@ -1,6 +1,6 @@
 //! `klamm lag`: shows how far consumer groups are behind. With `--max`, the exit code tells scripts whether a limit is exceeded.
 //!
-//! The lag as a time needs a fetch of each first unread record, which could take minutes under a low quota. So if a
+//! The lag as a time can need a fetch of the first unread records, which could take minutes under a low quota. So if a
 //! fetch is throttled for half a second or more, the time is `-`. With `--seconds`, `--trend`, or `--max` with a time,
 //! the command waits and retries instead, up to `request.timeout.ms` for one fetch.
 //!
@@ -8,19 +8,20 @@
 
 mod trend;
 
-use super::connection::offline::{await_group_coordinators, check_coordinator, missing_groups};
+use super::connection::offline::{await_group_coordinators, check_coordinators, missing_groups};
 use super::input::position;
-use super::output::group_lag::{add_times_if_allowed, check_exists, diagnosis, report, seconds};
+use super::output::group_lag::{Diagnosis, add_times_if_allowed, check_exists, diagnoses, report, seconds};
 use super::output::{Output, Table, cells, share_group};
 use super::{ConnectionOptions, FAILED, Failure, printable, with_cluster};
-use crate::client::admin::{Admin, Group, GroupLag, PartitionLag, ShareStatuses, Task};
-use crate::tools::diagnosis::{Remark, Weight};
+use crate::client::admin::{Admin, DescribedLag, Group, GroupLag, PartitionLag, ShareStatuses, Task};
+use crate::tools::diagnosis::{Detail, Remark, Weight};
 use crate::types::text;
 use crate::types::{GroupId, GroupKind, TimestampMs, parse_duration};
 use crate::wire::ErrorCode;
 use crate::wire::share_status::ShareStatus;
 use clap::Args;
 use klamm_config::Unit;
+use klamm_services::applications::unread::add_times;
 use serde_json::Value;
 use std::collections::{BTreeSet, HashMap};
 use std::io::{self, IsTerminal, Write};
@@ -174,9 +175,7 @@ impl Trends {
                 break;
             }
             tokio::time::sleep(SAMPLE_INTERVAL).await;
-            for name in &names {
-                self.add(&admin.lag(&admin.find_group(name.as_str()).await?).await?);
-            }
+            admin.lags(&names).await?.iter().for_each(|group| self.add(&group.lag));
         }
         Ok(())
     }
@@ -194,9 +193,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
             if arguments.groups.is_empty() {
                 await_group_coordinators(cluster).await?;
             }
-            for group in &arguments.groups {
-                check_coordinator(cluster, group).await?;
-            }
+            check_coordinators(cluster, &arguments.groups).await?;
         }
         loop {
             let admin = cluster.admin();
@@ -244,40 +241,39 @@ impl Arguments {
 
 /// The lag of groups, the largest first.
 async fn read(admin: &Admin, arguments: &Arguments) -> Result<Vec<Reading>, Failure> {
-    let names: Vec<String> = match &arguments.groups[..] {
-        [] => admin.all_groups().await?.into_keys().collect(),
-        named => named.to_vec(),
-    };
-    let mut all = Vec::new();
-    for name in names {
-        let described = admin.find_group(&name).await?;
-        let mut lag = admin.lag(&described).await?;
+    let named = Vec::from_iter(arguments.groups.iter().map(|name| GroupId::from(name.as_str())));
+    let mut groups = if named.is_empty() { admin.all_lags().await? } else { admin.lags(&named).await? };
+    for DescribedLag { group, lag } in &mut groups {
         let is_share_group = lag.kind == GroupKind::Share;
         // An assignment may name a partition that was deleted, or that the user may not describe.
         let is_missing = |lag: &mut PartitionLag| {
             !is_share_group && lag.committed.is_none() && lag.end.is_none() && !lag.is_leaderless
         };
         let missing = Vec::from_iter(lag.partitions.extract_if(.., is_missing));
-        lag.may_lack_partitions |= has_hidden_topic(admin, &described, &missing).await;
-        if lag.partitions.is_empty() && !arguments.groups.is_empty() {
-            check_exists(admin, &name).await?;
-            eprintln!("klamm: group {} has no offsets, or only in topics that you may not describe", printable(&name));
+        lag.may_lack_partitions |= has_hidden_topic(admin, group, &missing).await;
+        if lag.partitions.is_empty() && !named.is_empty() {
+            if group.is_dead() {
+                check_exists(admin, group.id.as_str()).await?;
+            }
+            let name = printable(&group.id);
+            eprintln!("klamm: group {name} has no offsets, or only in topics that you may not describe");
         }
-        let remarks = diagnosis(admin, &described, &lag).await;
-        if arguments.asks_for_seconds() {
-            admin.add_times(&mut lag).await?;
-        }
-        let at = TimestampMs(position::now());
-        let mut statuses = ShareStatuses::new();
-        if arguments.output.is_for_people() && is_share_group {
-            statuses = admin.share_statuses(&name).await;
-        }
-        all.push(Reading { described, lag, remarks, at, statuses });
     }
-    all.sort_by_key(|group| std::cmp::Reverse(group.lag.records(None)));
-    if arguments.output.is_for_people() && !arguments.asks_for_seconds() {
-        add_times_if_allowed(admin, all.iter_mut().map(|group| &mut group.lag).collect()).await?;
+    let detail = if arguments.shows(Weight::Hint) { Detail::Hints } else { Detail::Warnings };
+    let diagnoses = diagnoses(admin, &groups, detail).await;
+    let lags = groups.iter_mut().flat_map(|group| &mut group.lag.partitions).collect();
+    if arguments.asks_for_seconds() {
+        add_times(admin, lags).await?;
+    } else if arguments.output.is_for_people() {
+        add_times_if_allowed(admin, lags).await?;
     }
+    let at = TimestampMs(position::now());
+    let reading = |(DescribedLag { group, lag }, Diagnosis { remarks, statuses })| {
+        let statuses = if arguments.output.is_for_people() { statuses } else { ShareStatuses::new() };
+        Reading { described: group, lag, remarks, at, statuses }
+    };
+    let mut all = Vec::from_iter(groups.into_iter().zip(diagnoses).map(reading));
+    all.sort_by_cached_key(|group| std::cmp::Reverse(group.lag.records(None)));
     Ok(all)
 }
 

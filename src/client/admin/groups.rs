@@ -17,6 +17,8 @@ pub(super) const DEAD: &str = "Dead";
 /// A group in a list.
 pub struct ListedGroup {
     pub id: GroupId,
+    /// The broker that has listed it.
+    pub coordinator: i32,
     /// `None` for other kinds, and if the broker is too old to return it.
     pub kind: Option<GroupKind>,
     pub state: String,
@@ -26,6 +28,8 @@ pub struct ListedGroup {
 /// A group of any kind, with its members.
 pub struct Group {
     pub id: GroupId,
+    /// The broker that has described it; `None` if none could.
+    pub coordinator: Option<i32>,
     pub kind: GroupKind,
     pub state: String,
     pub assignor: String,
@@ -73,6 +77,7 @@ impl Group {
     fn new(id: GroupId, kind: GroupKind, state: &str, assignor: &str, members: Vec<Member>) -> Group {
         Group {
             id,
+            coordinator: None,
             kind,
             state: state.into(),
             assignor: assignor.into(),
@@ -91,6 +96,7 @@ impl Admin {
         check(response.error_code, None, format!("could not list groups of broker {broker}"))?;
         let groups = response.groups.iter().map(|group| ListedGroup {
             id: group.group_id.as_str().into(),
+            coordinator: broker,
             kind: GroupKind::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(&group.group_type)),
             state: group.group_state.to_string(),
             protocol_type: group.protocol_type.to_string(),
@@ -158,7 +164,7 @@ impl Admin {
     ) -> Result<Vec<Result<Group, Error>>, Error> {
         let to = Destination::Broker(coordinator);
         let ids = ids.iter().map(|id| messages::GroupId(text(id.as_str()))).collect();
-        Ok(match kind {
+        let mut groups: Vec<Result<Group, Error>> = match kind {
             GroupKind::Classic => {
                 let request = DescribeGroupsRequest::default().with_groups(ids);
                 self.ask(to, |_| request).await?.groups.iter().map(classic_group).collect()
@@ -172,7 +178,9 @@ impl Admin {
                 self.ask(to, |_| request).await?.groups.iter().map(share_group).collect()
             }
             GroupKind::Streams => self.describe_streams_groups(to, ids).await?,
-        })
+        };
+        groups.iter_mut().flatten().for_each(|group| group.coordinator = Some(coordinator));
+        Ok(groups)
     }
 
     /// Deletes a group without members, with its offsets.

@@ -5,21 +5,16 @@
 //! * [`GroupLag::total`] and [`GroupLag::age`] are unknown rather than too low.
 
 use super::groups::{DEAD, Group};
-use super::offsets::OffsetSpec;
 use super::share_groups::SharePosition;
-use super::{Admin, follow_moves, is_transient, partition_key, topic_partition, topics_of};
+use super::topic_partition;
 use crate::types::{GroupId, GroupKind, Offset, TimestampMs, TopicName, TopicPartition};
 use crate::wire::extensions::GroupTopics;
-use crate::{Destination, Error, Isolation, Partition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
-use tokio::time::timeout;
 
 /// Stands for the timestamp of the first unread record if at most markers and aborted records are unread. Its age is always 0.
 pub const ONLY_MARKERS: TimestampMs = TimestampMs(i64::MAX);
-/// A broker may wait for a share coordinator that is down. After this time, the positions of its share groups are unknown.
-const SHARE_POSITIONS_TIMEOUT: Duration = Duration::from_secs(1);
 const STABLE: &str = "Stable";
 
 /// A group and its lag.
@@ -84,7 +79,7 @@ impl PartitionLag {
 
     /// Like [`unread`](PartitionLag::unread), but with room for all unfinished records of a share group. After the log has lost its end,
     /// the group's start offset can be above them until the next fetch.
-    fn pending(&self) -> Option<Range<Offset>> {
+    pub fn pending(&self) -> Option<Range<Offset>> {
         let end = self.end?;
         let first = self.position()?.min(Offset(end.0.saturating_sub(self.unfinished.unwrap_or(0))));
         Some(first..end).filter(|pending| !pending.is_empty())
@@ -182,7 +177,7 @@ impl GroupLag {
     }
 
     /// The positions of a share group, without the offsets of the partitions.
-    fn from_share_positions(group: &Group, positions: BTreeMap<TopicPartition, SharePosition>) -> GroupLag {
+    pub(super) fn from_share_positions(group: &Group, positions: BTreeMap<TopicPartition, SharePosition>) -> GroupLag {
         let partitions = positions.into_iter().map(|(name, position)| PartitionLag {
             unfinished: position.unfinished,
             is_leaderless: position.has_failed,
@@ -191,7 +186,7 @@ impl GroupLag {
         GroupLag::new(group, partitions.collect())
     }
 
-    fn new(group: &Group, partitions: Vec<PartitionLag>) -> GroupLag {
+    pub(super) fn new(group: &Group, partitions: Vec<PartitionLag>) -> GroupLag {
         let members = group.members.len();
         let state = group.state.clone();
         GroupLag { id: group.id.clone(), kind: group.kind, state, members, partitions, may_lack_partitions: false }
@@ -201,148 +196,6 @@ impl GroupLag {
 /// All partitions of these topics.
 fn partitions_of(topics: &GroupTopics) -> impl Iterator<Item = TopicPartition> {
     topics.iter().flat_map(|(topic, count)| (0..).take(*count).filter_map(move |index| topic_partition(topic, index)))
-}
-
-impl Admin {
-    /// The committed offsets of a group, or the start offsets of a share group.
-    pub async fn group_offsets(&self, group: &Group) -> Result<BTreeMap<Partition, i64>, Error> {
-        let partitions = follow_moves(|| Box::pin(self.positions(group))).await?.partitions;
-        Ok(partitions.iter().filter_map(|lag| Some((partition_key(&lag.partition), lag.committed?.0))).collect())
-    }
-
-    /// The lag of a group in records.
-    pub async fn lag(&self, group: &Group) -> Result<GroupLag, Error> {
-        follow_moves(|| Box::pin(self.read_lag(group))).await
-    }
-
-    async fn read_lag(&self, group: &Group) -> Result<GroupLag, Error> {
-        let mut lag = match group.kind {
-            GroupKind::Classic | GroupKind::Consumer | GroupKind::Streams => self.positions(group).await?,
-            GroupKind::Share => {
-                let coordinator = Destination::Group(group.id.as_str());
-                let mut groups = self.fetch_share_positions(coordinator, std::slice::from_ref(&group.id)).await?;
-                GroupLag::from_share_positions(group, groups.remove(&group.id).unwrap_or_default().available()?)
-            }
-        };
-        self.add_ends(std::slice::from_mut(&mut lag)).await?;
-        Ok(lag)
-    }
-
-    async fn positions(&self, group: &Group) -> Result<GroupLag, Error> {
-        let id = group.id.as_str();
-        Ok(match group.kind {
-            GroupKind::Classic | GroupKind::Consumer | GroupKind::Streams => {
-                let fetch = || self.committed_positions(Destination::Group(id), std::slice::from_ref(group));
-                self.router.retry(fetch, is_transient).await?.remove(0)
-            }
-            GroupKind::Share => GroupLag::from_share_positions(group, self.share_positions(id).await?),
-        })
-    }
-
-    /// The positions of the wanted groups that a broker coordinates. A group that is deleted or converted meanwhile is left out. The
-    /// number of requests does not depend on the number of groups.
-    pub async fn all_positions_at(
-        &self,
-        coordinator: i32,
-        is_wanted: &dyn Fn(&str) -> bool,
-    ) -> Result<Vec<GroupLag>, Error> {
-        let listed = self.list_groups(coordinator).await?;
-        let mut all = Vec::new();
-        for kind in GroupKind::ALL {
-            let wanted = listed.iter().filter(|group| group.kind == Some(kind) && is_wanted(group.id.as_str()));
-            let ids: Vec<GroupId> = wanted.map(|group| group.id.clone()).collect();
-            if ids.is_empty() {
-                continue;
-            }
-            let described = self.describe_groups(coordinator, kind, &ids).await?;
-            let groups: Vec<Group> = described.into_iter().flatten().filter(|group| !group.is_dead()).collect();
-            all.extend(self.positions_at(coordinator, &groups).await?);
-        }
-        Ok(all)
-    }
-
-    /// The positions of groups of one kind, in their order and without waiting. Those of a share group may be unknown or missing.
-    pub async fn positions_at(&self, coordinator: i32, groups: &[Group]) -> Result<Vec<GroupLag>, Error> {
-        let Some(first) = groups.first() else { return Ok(Vec::new()) };
-        let coordinator = Destination::Broker(coordinator);
-        if first.kind != GroupKind::Share {
-            return self.committed_positions(coordinator, groups).await;
-        }
-        let ids: Vec<GroupId> = groups.iter().map(|group| group.id.clone()).collect();
-        let fetched = timeout(SHARE_POSITIONS_TIMEOUT, self.fetch_share_positions(coordinator, &ids)).await;
-        let mut positions = fetched.ok().transpose()?.unwrap_or_default();
-        let lag = |group: &Group| {
-            GroupLag::from_share_positions(group, positions.remove(&group.id).unwrap_or_default().partitions)
-        };
-        Ok(groups.iter().map(lag).collect())
-    }
-
-    /// The positions of at least one group that commits offsets, with one request.
-    async fn committed_positions(
-        &self,
-        coordinator: Destination<'_>,
-        groups: &[Group],
-    ) -> Result<Vec<GroupLag>, Error> {
-        let ids: Vec<GroupId> = groups.iter().map(|group| group.id.clone()).collect();
-        let (mut commits, topics) = self.fetch_commits_and_topics(coordinator, &ids).await?;
-        let lag = |group: &Group| {
-            let commits = commits.remove(&group.id).unwrap_or_default().into_iter();
-            let commits = commits
-                .filter_map(|((topic, index), (offset, _))| Some((topic_partition(&topic, index)?, Offset(offset))));
-            let assigned = group.members.iter().flat_map(|member| member.partitions.iter().cloned());
-            GroupLag::new(group, Vec::new()).with_positions(commits, assigned, topics.get(&group.id))
-        };
-        Ok(groups.iter().map(lag).collect())
-    }
-
-    /// Adds the offsets that the lag needs to the partitions without an end. After an error, those of other leaders are added anyway.
-    pub async fn add_ends(&self, groups: &mut [GroupLag]) -> Result<(), Error> {
-        let mut unknown = Vec::new();
-        let mut starts = BTreeMap::new();
-        let mut ends = BTreeMap::new();
-        for group in groups {
-            for lag in group.partitions.iter_mut().filter(|lag| lag.end.is_none()) {
-                let needs_start = lag.committed.is_none() && group.kind != GroupKind::Share;
-                starts.extend(needs_start.then(|| (partition_key(&lag.partition), OffsetSpec::Start)));
-                ends.insert(partition_key(&lag.partition), OffsetSpec::End);
-                unknown.push((lag, needs_start));
-            }
-        }
-        if unknown.is_empty() {
-            return Ok(());
-        }
-        let topics = topics_of(ends.keys());
-        let leaders = self.router.known_leaders(&topics).await?;
-        let starts = self.list_offsets(&starts, &leaders, Isolation::ReadUncommitted).await;
-        let ends = self.list_offsets(&ends, &leaders, Isolation::ReadUncommitted).await;
-        for (lag, needs_start) in unknown {
-            let key = partition_key(&lag.partition);
-            lag.start = starts.found.get(&key).filter(|_| needs_start).copied().map(Offset);
-            lag.end = ends.found.get(&key).copied().map(Offset);
-            lag.is_leaderless |= leaders.get(&key).is_some_and(|leader| *leader < 0);
-        }
-        starts.complete().and(ends.complete()).map(drop)
-    }
-
-    /// Adds the timestamps of the first unread records. It needs the permission to read the topics.
-    pub async fn add_times(&self, group: &mut GroupLag) -> Result<(), Error> {
-        let unread = group.partitions.iter().filter_map(|lag| {
-            let unread = lag.pending()?;
-            Some((partition_key(&lag.partition), unread.start.0..unread.end.0))
-        });
-        let unread: BTreeMap<Partition, Range<i64>> = unread.collect();
-        let oldest = follow_moves(|| Box::pin(self.first_records(unread.clone()))).await?;
-        for lag in group.partitions.iter_mut().filter(|lag| lag.records().is_some()) {
-            lag.unread_since = match oldest.get(&partition_key(&lag.partition)) {
-                _ if lag.records() == Some(0) => Some(ONLY_MARKERS),
-                None => Some(ONLY_MARKERS),
-                // The record has no timestamp.
-                Some((_, ..0)) => None,
-                Some((_, timestamp)) => Some(TimestampMs(*timestamp)),
-            };
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

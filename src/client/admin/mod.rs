@@ -7,9 +7,11 @@
 //! * an [`Admin`] waits at most once for a broker that does not respond. Create one for each page or round of a command.
 
 mod committed;
+mod first_records;
 mod groups;
 mod lag;
 mod offsets;
+mod positions;
 mod producers;
 mod records;
 mod share_groups;
@@ -20,9 +22,10 @@ mod topics;
 mod transactions;
 
 pub use committed::{Commits, Committer};
-pub use groups::{Group, Member, Task};
+pub use groups::{Group, ListedGroup, Member, Task};
 pub use lag::{GroupLag, ONLY_MARKERS, PartitionLag};
 pub use offsets::{OffsetSpec, Position};
+pub use positions::DescribedLag;
 pub use producers::Suspects;
 pub use records::BatchRead;
 pub use records::fetch_request;

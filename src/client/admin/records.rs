@@ -1,6 +1,6 @@
-//! Reads records at given offsets, finds their timestamps, and deletes records.
+//! Reads records at given offsets, and deletes records.
 
-use super::offsets::{OffsetSpec, brokers_for};
+use super::offsets::brokers_for;
 use super::{Admin, LeaderIds, Partial, ask_each, by_topic};
 use crate::record::BatchInfo;
 use crate::wire::ErrorCode;
@@ -12,17 +12,11 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::AbortedTransaction;
 use kafka_protocol::messages::{BrokerId, DeleteRecordsRequest, FetchRequest, FetchResponse};
 use std::collections::{BTreeMap, HashMap};
-use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Enough for a batch of ordinary size. Later rounds ask for more.
-const FIRST_PARTITION_BYTES: i32 = 32 << 10;
-const PARTITION_BYTES_MAX: i32 = 1 << 20;
 const RESPONSE_BYTES_MAX: i32 = 32 << 20;
 const DOWNLOAD_WAIT_MS: i32 = 500;
-/// A timestamp is not worth a longer wait for tiered storage.
-const TIMESTAMP_WAIT_MAX: Duration = Duration::from_secs(2);
 const THROTTLE_PAUSE_MIN: Duration = Duration::from_millis(50);
 
 /// A read from one partition.
@@ -90,7 +84,7 @@ impl Admin {
     }
 
     /// Repeats a request for a time while the broker downloads its records from tiered storage.
-    async fn fetch_with_patience(
+    pub(super) async fn fetch_with_patience(
         &self,
         leader: i32,
         mut request: FetchRequest,
@@ -127,77 +121,6 @@ impl Admin {
             }
             sleep(pause).await;
         }
-    }
-
-    /// The offset and timestamp of the first record in each range of offsets. Those of aborted transactions do not count. A range
-    /// without records, such as one with only the marker of a transaction, is missing in the result.
-    pub async fn first_records(
-        &self,
-        mut ranges: BTreeMap<Partition, Range<i64>>,
-    ) -> Result<HashMap<Partition, (i64, i64)>, Error> {
-        let mut found = HashMap::new();
-        ranges.retain(|_, range| !range.is_empty());
-        if ranges.is_empty() {
-            return Ok(found);
-        }
-        let starts = ranges.keys().map(|partition| (partition.clone(), OffsetSpec::Start));
-        let starts = self.offsets(starts, Isolation::ReadUncommitted).await?;
-        let leaders = self.leaders(ranges.keys()).await?;
-        let mut by_leader: BTreeMap<i32, BTreeMap<Partition, Range<i64>>> = BTreeMap::new();
-        for (partition, range) in ranges {
-            let start = starts.get(&partition).map_or(range.start, |start| range.start.max(*start));
-            let leader = leaders.get(&partition).copied().unwrap_or(-1);
-            by_leader.entry(leader).or_default().insert(partition, start..range.end);
-        }
-        for (leader, mut ranges) in by_leader {
-            let mut partition_bytes = FIRST_PARTITION_BYTES;
-            // The second pass reads what lies behind the start of an open transaction.
-            for isolation in [Isolation::ReadCommitted, Isolation::ReadUncommitted] {
-                // A response has at least one whole batch, unless no partition has any.
-                while self.fetch_first(leader, &mut ranges, (partition_bytes, isolation), &mut found).await? {
-                    partition_bytes = (partition_bytes * 8).min(PARTITION_BYTES_MAX);
-                }
-            }
-        }
-        Ok(found)
-    }
-
-    /// Fetches once, and shortens the ranges by what it has read. Returns whether it has read anything.
-    async fn fetch_first(
-        &self,
-        leader: i32,
-        ranges: &mut BTreeMap<Partition, Range<i64>>,
-        (partition_bytes, isolation): (i32, Isolation),
-        found: &mut HashMap<Partition, (i64, i64)>,
-    ) -> Result<bool, Error> {
-        ranges.retain(|partition, range| !range.is_empty() && !found.contains_key(partition));
-        if ranges.is_empty() {
-            return Ok(false);
-        }
-        let offsets = ranges.iter().map(|(partition, range)| (partition, range.start));
-        let request = fetch_request(offsets, partition_bytes, isolation);
-        let mut has_read = false;
-        for topic in self.fetch_with_patience(leader, request, TIMESTAMP_WAIT_MAX).await?.responses {
-            for data in topic.partitions {
-                let partition = (topic.topic.to_string(), data.partition_index);
-                check(data.error_code, None, format!("could not read {}-{}", partition.0, partition.1))?;
-                let Some(range) = ranges.get_mut(&partition) else { continue };
-                let batches = data.records.unwrap_or_default();
-                let aborted = data.aborted_transactions.unwrap_or_default();
-                let Ok(chunk) = Chunk::new(partition.clone(), range.start, batches, aborted, isolation) else {
-                    continue;
-                };
-                chunk.each(|offset, batch, record| {
-                    found.extend(
-                        range.contains(&offset.0).then(|| (partition.clone(), (offset.0, record.timestamp(batch).0))),
-                    );
-                    ControlFlow::Break(())
-                })?;
-                range.start = chunk.next_offset;
-                has_read = true;
-            }
-        }
-        Ok(has_read)
     }
 
     /// Deletes the records before an offset in each partition; −1 stands for the end. A leader waits for its replicas

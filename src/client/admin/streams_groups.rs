@@ -51,6 +51,7 @@ fn streams_group(found: &DescribedGroup, exists: &dyn Fn(&TopicPartition) -> boo
     let is_not_ready = &*found.group_state == "NotReady";
     Ok(Group {
         id,
+        coordinator: None,
         kind: GroupKind::Streams,
         state: found.group_state.to_string(),
         assignor: found.assignor_name.as_deref().unwrap_or_default().to_owned(),

@@ -76,9 +76,9 @@ impl GroupCoordinator {
         self.history.lost_member(group)
     }
 
-    /// The first commits of a group in the last day, as far as this process has seen and kept them.
-    pub fn first_commits(&self, group: &GroupId) -> BTreeMap<TopicPartition, FirstCommit> {
-        self.history.first_commits(group)
+    /// The first commits of each of these distinct groups in the last day, as far as this process has seen and kept them.
+    pub fn first_commits(&self, groups: &[GroupId]) -> Vec<BTreeMap<TopicPartition, FirstCommit>> {
+        self.history.first_commits(groups)
     }
 
     /// All groups that this broker coordinates.

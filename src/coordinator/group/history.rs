@@ -8,7 +8,7 @@ use super::modern::HeartbeatAction;
 use crate::types::text::duration;
 use crate::types::{GroupId, MemberId, Offset, QUOTED_BYTES_MAX, TopicPartition, shortened};
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -221,10 +221,15 @@ impl History {
     }
 
     /// A commit that was refused is replaced by the next one.
-    pub(crate) fn first_commits(&self, group: &GroupId) -> BTreeMap<TopicPartition, FirstCommit> {
-        let recent = self.recent.lock();
-        let commits = within(&recent.first_commits, self.hasher.hash_one(group), FIRST_COMMITS_KEPT);
-        commits.map(|(_, commit)| commit.clone()).collect()
+    pub(crate) fn first_commits(&self, groups: &[GroupId]) -> Vec<BTreeMap<TopicPartition, FirstCommit>> {
+        let positions = HashMap::<_, _>::from_iter(groups.iter().map(|group| self.hasher.hash_one(group)).zip(0..));
+        let mut found = vec![BTreeMap::new(); groups.len()];
+        for (group, at, (partition, commit)) in &self.recent.lock().first_commits {
+            if let Some(position) = positions.get(group).filter(|_| at.elapsed() < FIRST_COMMITS_KEPT) {
+                found[*position].insert(partition.clone(), commit.clone());
+            }
+        }
+        found
     }
 }
 

@@ -14,6 +14,7 @@ use crate::partition::{Partition, ReadError};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::types::{BrokerId, Offset, PartitionIndex, TimestampMs, TopicPartition};
 use axum::http::StatusCode;
+use klamm_services::applications::unread;
 use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;
@@ -129,14 +130,14 @@ impl AnyPartition {
     /// The header of the batch that contains an offset, or of the next batch.
     pub(super) fn header_at(&self, offset: Offset) -> Option<BatchInfo> {
         match &self.location {
-            Location::Local(partition) => lag::header_at(partition, offset),
+            Location::Local(partition) => unread::header_at(partition, offset),
             Location::Remote(request, offsets) => fetch_header(request, &self.name, offset.max(offsets.start)),
         }
     }
 
     /// The timestamp of the record at an offset, approximated by its batch.
     pub(super) fn timestamp_at(&self, offset: Offset) -> Option<TimestampMs> {
-        self.header_at(offset).as_ref().map(lag::first_time)
+        self.header_at(offset).as_ref().map(unread::first_time)
     }
 
     /// The offset of the first record with this timestamp or a later one; the end if there is none.

@@ -4,15 +4,17 @@ pub mod clients;
 pub mod missed;
 mod progress;
 pub mod query;
+pub mod unread;
 
 pub use progress::Progress;
 
-use crate::client::admin::{Admin, GroupLag, PartitionLag, partition_key};
+use crate::client::admin::{Admin, GroupLag, ListedGroup, PartitionLag, partition_key};
 use crate::coordinator::{self, GroupCoordinator};
 use crate::metadata::ClusterImage;
-use crate::types::{GroupId, TimestampMs};
+use crate::types::{BrokerId, GroupId, GroupKind, TimestampMs};
 use query::{Backlog, FirstCommit, GroupReport, LostMember, Rebalances, Trouble};
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -21,37 +23,51 @@ const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The groups for whose lag in time other brokers are asked, the largest lags first.
 const REMOTE_TIMES_MAX: usize = 32;
 
-/// The report about a group that this broker coordinates. `now` is a steady time.
-pub async fn report(
-    id: &GroupId,
+/// Observes those of these groups that this broker coordinates, and that may wait. `now` is a steady time.
+///
+/// The last sample can be ten seconds old, and a broker without a console takes none.
+pub async fn observe(
+    ids: &[GroupId],
     groups: &GroupCoordinator,
     progress: &Progress,
-    (admin, now): (&Admin, TimestampMs),
-) -> GroupReport {
-    // The last sample can be ten seconds old, and a broker without a console takes none.
+    (admin, broker, now): (&Admin, BrokerId, TimestampMs),
+) {
+    let may_wait = |id: &&GroupId| progress.is_watching(id) || groups.summary(id).is_ok_and(|(members, _)| members > 0);
+    let wanted = HashSet::<_>::from_iter(ids.iter().filter(may_wait));
     let observe = async {
-        let group = admin.describe_group(id.as_str()).await.ok()?;
-        progress.observe(admin, groups, &[admin.lag(&group).await.ok()?], now).await;
+        let is_wanted = |group: &ListedGroup| group.kind != Some(GroupKind::Share) && wanted.contains(&group.id);
+        let mut lags = admin.all_positions_at(broker.0, is_wanted).await.ok()?;
+        // A partition without a leader must not hide the others.
+        let _ = admin.add_ends(&mut lags).await;
+        progress.observe(admin, groups, &lags, now).await;
         Some(())
     };
-    if progress.is_watching(id) || groups.summary(id).is_ok_and(|(members, _)| members > 0) {
+    if !wanted.is_empty() {
         let _ = timeout(OBSERVATION_TIMEOUT, observe).await;
     }
-    let first_commits = groups.first_commits(id).into_iter().map(|(partition, commit)| FirstCommit {
-        partition: partition_key(&partition),
-        offset: commit.offset.0,
-        records: commit.records,
-    });
-    GroupReport {
-        waits: progress.waits(id, &groups.losses(id)),
-        first_commits: first_commits.filter(|commit| commit.records != Some(0)).collect(),
-        rebalances: groups.rebalance_loop(id).map(|found| Rebalances {
-            rounds: found.rounds,
-            for_ms: found.time.as_millis() as u64,
-            last: lost_member(found.last),
-        }),
-        lost_member: groups.lost_member(id).map(lost_member),
-    }
+}
+
+/// The reports about distinct groups that this broker coordinates, in their order.
+pub fn reports(ids: &[GroupId], groups: &GroupCoordinator, progress: &Progress) -> Vec<GroupReport> {
+    let report = |(id, first_commits): (&GroupId, BTreeMap<_, coordinator::FirstCommit>)| {
+        let first_commits = first_commits.into_iter().filter(|(_, commit)| commit.records != Some(0));
+        let first_commit = |(partition, commit): (_, coordinator::FirstCommit)| FirstCommit {
+            partition: partition_key(&partition),
+            offset: commit.offset.0,
+            records: commit.records,
+        };
+        GroupReport {
+            waits: progress.waits(id, &groups.losses(id)),
+            first_commits: first_commits.map(first_commit).collect(),
+            rebalances: groups.rebalance_loop(id).map(|found| Rebalances {
+                rounds: found.rounds,
+                for_ms: found.time.as_millis() as u64,
+                last: lost_member(found.last),
+            }),
+            lost_member: groups.lost_member(id).map(lost_member),
+        }
+    };
+    ids.iter().zip(groups.first_commits(ids)).map(report).collect()
 }
 
 /// The groups of this broker that have an alarm in a topic that `is_visible`.
@@ -78,9 +94,8 @@ pub async fn backlogs(groups: Vec<(GroupLag, bool)>, admin: &Admin, now: Timesta
         let lacks_time = |lag: &PartitionLag| lag.unread().is_some() && lag.unread_since.is_none();
         let mut incomplete = Vec::from_iter(groups.iter_mut().filter(|group| group.partitions.iter().any(lacks_time)));
         incomplete.sort_by_cached_key(|group| Reverse(group.records(None)));
-        for group in incomplete.into_iter().take(REMOTE_TIMES_MAX) {
-            let _ = admin.add_times(group).await;
-        }
+        let largest = incomplete.into_iter().take(REMOTE_TIMES_MAX);
+        let _ = unread::add_times(admin, largest.flat_map(|group| &mut group.partitions).collect()).await;
     };
     let _ = timeout(OBSERVATION_TIMEOUT, complete).await;
     groups.iter().zip(growing).filter_map(|(group, is_growing)| Backlog::new(group, Some(is_growing), now)).collect()

@@ -22,8 +22,8 @@ const BEHIND_WITHOUT_TREND_MS: u64 = 300_000;
 /// The reply is the named type.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Query {
-    /// For the coordinator: a [`GroupReport`].
-    Group(String),
+    /// For the coordinator: a list of each of these groups with its [`GroupReport`], unless that is empty.
+    Groups(Vec<String>),
     /// A list with the [`Trouble`] of each group that the broker coordinates, and that has an alarm.
     Troubles,
     /// A list of each [`Backlog`] of those groups. It is empty without a console, which samples their lag.
@@ -36,10 +36,20 @@ pub enum Query {
     ShortenedTopics,
     /// A list of each [`UnknownTopic`](super::clients::UnknownTopic) that clients have kept asking this broker for.
     UnknownTopics,
-    /// For the coordinator: the same list for what the members of a group subscribe to, however briefly.
-    UnknownSubscriptions(String),
+    /// For the coordinator: the same list for what the members of these groups subscribe to, however briefly.
+    UnknownSubscriptions(Vec<String>),
     /// For a leader: the [`NamedClient`](super::clients::NamedClient) that last began a transaction with this producer id, or null.
     TransactionalProducer(i64),
+    /// For a leader: for each partition, a list with the timestamp of the first record in each range. It is null if only a fetch can tell.
+    UnreadTimes(Vec<UnreadRanges>),
+}
+
+/// Unread offsets in one partition.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct UnreadRanges {
+    pub partition: Partition,
+    /// The start and the end of each.
+    pub ranges: Vec<(i64, i64)>,
 }
 
 /// What a coordinator has observed of a group.
@@ -126,6 +136,13 @@ pub struct LostMember {
 }
 
 impl GroupReport {
+    pub fn is_empty(&self) -> bool {
+        self.waits.is_empty()
+            && self.first_commits.is_empty()
+            && self.rebalances.is_none()
+            && self.lost_member.is_none()
+    }
+
     /// Removes what names any other topic.
     pub fn retain_topics(&mut self, is_visible: impl Fn(&str) -> bool) {
         self.waits.retain(|wait| is_visible(&wait.partition.0));
@@ -189,11 +206,15 @@ impl query::Query for Query {
 
     fn permission(&self) -> Permission<'_> {
         match self {
-            Query::Group(id) => Permission::On(Operation::Describe, Resource::Group(id)),
-            Query::Troubles | Query::Backlogs | Query::DeadLetterTopics | Query::ShortenedTopics => Permission::None,
+            Query::Groups(_)
+            | Query::Troubles
+            | Query::Backlogs
+            | Query::DeadLetterTopics
+            | Query::ShortenedTopics
+            | Query::UnknownTopics
+            | Query::UnknownSubscriptions(_)
+            | Query::UnreadTimes(_) => Permission::None,
             Query::Clients => Permission::On(Operation::Describe, Resource::Cluster),
-            Query::UnknownTopics => Permission::None,
-            Query::UnknownSubscriptions(id) => Permission::On(Operation::Describe, Resource::Group(id)),
             Query::TransactionalProducer(_) => Permission::DescribeOrClusterAction,
         }
     }

@@ -1,6 +1,6 @@
 //! Why a group does not read, for the console, `klamm lag`, `klamm group describe` and `klamm cluster health`.
 //!
-//! [`Facts::gather`] sends the requests, and [`diagnose`] is pure. With Apache Kafka as the coordinator, the diagnosis lacks what only
+//! [`Facts::gather_all`] sends the requests, and [`diagnose`] is pure. With Apache Kafka as the coordinator, the diagnosis lacks what only
 //! Klamm observes: progress, lost members and first commits.
 
 mod facts;
@@ -13,7 +13,7 @@ mod tests;
 mod transactions;
 mod unknown_topics;
 
-pub use facts::{Facts, IsVisible};
+pub use facts::{Detail, Facts, IsVisible};
 pub use findings::{Applications, application_findings, troubles};
 pub use remarks::diagnose;
 pub use unknown_topics::{WantedTopic, explain_missing_group};

@@ -16,7 +16,8 @@ fn diagnosis(id: &str, committed: i64, add: impl FnOnce(&mut Facts<'_>)) -> Vec<
     let lag =
         GroupLag { id: id.into(), kind, state: state.clone(), members: 1, partitions, may_lack_partitions: false };
     let (assignor, tasks, topics) = (String::new(), Vec::new(), Vec::new());
-    let group = Group { id: id.into(), kind, state, assignor, members, tasks, topics, obstacle: None };
+    let group =
+        Group { id: id.into(), coordinator: None, kind, state, assignor, members, tasks, topics, obstacle: None };
     let mut facts = Facts::new(&group, &lag);
     add(&mut facts);
     diagnose(&facts)
@@ -51,7 +52,7 @@ fn without_a_replica_at_the_coordinator_a_first_commit_counts_only_if_it_is_stil
     let facts = |offset| {
         let remarks = diagnosis("g", 5, |facts| {
             facts.report.first_commits.push(FirstCommit { partition: ("t".into(), 0), offset, records: None });
-            facts.starts.insert(("t".into(), 0), 1);
+            facts.starts = std::sync::Arc::new([(("t".into(), 0), 1)].into());
         });
         Vec::from_iter(remarks.into_iter().map(|remark| remark.fact))
     };

@@ -3,15 +3,14 @@
 //! A member's subscription belongs to its group. A Metadata request names no group, and that is all that a classic consumer of librdkafka
 //! sends until one of its topics exists. So no text claims that such a client belongs to a group.
 
-use super::facts::topics;
+use super::facts::{ask_coordinators, topics};
 use super::findings::ask_all;
 use super::remarks::NAMED_MAX;
 use super::{Facts, IsVisible, Remark, Weight};
-use crate::client::Destination;
-use crate::client::admin::{Admin, Group, GroupLag};
+use crate::client::admin::Admin;
 use crate::client::security::Resource;
 use crate::types::text::{count, counted, group_address, name};
-use crate::types::{Finding, GroupKind, Harm, most_similar};
+use crate::types::{Finding, Harm, most_similar};
 use klamm_services::applications::clients::{NamedClient, UnknownTopic};
 use klamm_services::applications::query::Query;
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,28 +59,38 @@ pub async fn explain_missing_group(admin: &Admin, is_visible: IsVisible<'_>) -> 
     (!sentences.is_empty()).then(|| format!("{} {WHY_NO_MEMBER}", sentences.join(" ")))
 }
 
-/// The unknown topics that the members of a group subscribe to. For a group that lacks members for its unread records, those that other
-/// clients keep asking for, and that are most similar to one of its topics.
-pub(super) async fn gather(
-    admin: &Admin,
-    group: &Group,
-    lag: &GroupLag,
-    is_visible: IsVisible<'_>,
-) -> Vec<WantedTopic> {
-    if !group.members.is_empty() {
-        let Ok(coordinator) = admin.router().find(Destination::Group(group.id.as_str())).await else {
-            return Vec::new();
-        };
-        let found = ask_all(admin, &[coordinator], &Query::UnknownSubscriptions(group.id.to_string())).await;
-        return describe(admin, found, is_visible).await;
+/// Adds the unknown topics that the members of these groups subscribe to.
+pub(super) async fn add_subscriptions(admin: &Admin, all: &mut [Facts<'_>], is_visible: IsVisible<'_>) {
+    let mut by_coordinator = BTreeMap::<i32, Vec<String>>::new();
+    for group in all.iter().map(|facts| facts.group).filter(|group| !group.members.is_empty()) {
+        group.coordinator.into_iter().for_each(|at| by_coordinator.entry(at).or_default().push(group.id.to_string()));
     }
-    if group.kind == GroupKind::Share || lag.partitions.iter().all(|lag| lag.unread().is_none()) {
-        return Vec::new();
+    let found = ask_coordinators(admin, &by_coordinator, Query::UnknownSubscriptions).await;
+    let mut by_group = BTreeMap::<String, Vec<WantedTopic>>::new();
+    for one in describe(admin, found, is_visible).await {
+        by_group.entry(one.group.clone().unwrap_or_default()).or_default().push(one);
     }
-    let is_read = |topic: &str| lag.partitions.iter().any(|lag| lag.partition.topic.as_str() == topic);
+    all.iter_mut()
+        .for_each(|facts| facts.unknown_topics = by_group.remove(facts.group.id.as_str()).unwrap_or_default());
+}
+
+/// For each group that lacks members for its unread records, adds the unknown topics that other clients keep asking for, and that are
+/// most similar to one of its topics.
+pub(super) async fn add_requests(admin: &Admin, all: &mut [&mut Facts<'_>], is_visible: IsVisible<'_>) {
+    let lacks_members = |facts: &&mut &mut Facts<'_>| {
+        facts.group.members.is_empty() && facts.lag.partitions.iter().any(|lag| lag.unread().is_some())
+    };
+    let deserted = Vec::from_iter(all.iter_mut().filter(lacks_members));
+    if deserted.is_empty() {
+        return;
+    }
     let mut wanted = persistent(admin, is_visible).await;
-    wanted.retain(|one| one.group.is_none() && one.similar.as_deref().is_some_and(is_read));
-    wanted
+    wanted.retain(|one| one.group.is_none());
+    for facts in deserted {
+        let is_read = |topic: &str| facts.lag.partitions.iter().any(|lag| lag.partition.topic.as_str() == topic);
+        facts.unknown_topics =
+            wanted.iter().filter(|one| one.similar.as_deref().is_some_and(is_read)).cloned().collect();
+    }
 }
 
 pub(super) fn remarks(facts: &Facts<'_>) -> Vec<Remark> {
@@ -115,8 +124,10 @@ async fn describe(admin: &Admin, mut found: Vec<UnknownTopic>, is_visible: IsVis
     // The metadata of the broker that has replied may trail.
     found.retain(|one| !existing.contains_key(&one.topic));
     let mut wanted = merge(&found);
-    for one in wanted.iter_mut().take(COMPARED_MAX) {
-        one.similar = most_similar(&one.topic, existing.keys().map(String::as_str)).map(str::to_owned);
+    // Several groups can want the same topic.
+    for same in wanted.chunk_by_mut(|one, next| one.topic == next.topic).take(COMPARED_MAX) {
+        let similar = most_similar(&same[0].topic, existing.keys().map(String::as_str));
+        same.iter_mut().for_each(|one| one.similar = similar.map(str::to_owned));
     }
     wanted.sort_by_key(|one| one.similar.is_none());
     wanted

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::{GroupId, JoinGroupRequest, SyncGroupRequest};
-use serde_json::json;
-use std::time::{Duration, Instant};
+use serde_json::{Value, json};
+use std::time::{Duration, Instant, SystemTime};
 
 #[test]
 fn lag_is_measured_in_seconds() {
@@ -113,12 +113,31 @@ fn offsets_go_to_a_file_and_back() {
     shell.fails("klamm group import second saved.csv -y", 1, "Stop its consumers first");
 }
 
+/// The batch spans ten minutes, so the time of its second record needs a fetch.
+fn commit_within_a_batch(shell: &Shell, value_bytes: usize, groups: &[&str]) {
+    let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
+    let records = [now_ms - 900_000, now_ms - 300_000].map(|ts| json!({"value": "x".repeat(value_bytes), "ts": ts}));
+    shell.write("batch.json", json!(records).to_string());
+    shell.output("klamm produce t -J batch.json");
+    groups.iter().for_each(|group| drop(shell.output(&format!("klamm group seek {group} -t t --to 1 -y"))));
+}
+
+#[test]
+fn the_lag_in_seconds_is_that_of_the_record_and_not_of_its_batch() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    commit_within_a_batch(&shell, 1, &["within"]);
+    shell.output("klamm group seek before -t t --to start -y");
+    let minutes = |group: &Value| (group["group"].to_string(), group["lag_seconds"].as_u64().unwrap() / 300 * 5);
+    let found = Vec::from_iter(shell.json("klamm lag --seconds").as_array().unwrap().iter().map(minutes));
+    assert_eq!(found, [("\"before\"".into(), 15), ("\"within\"".into(), 5)]);
+}
+
 #[test]
 fn a_throttled_fetch_does_not_count_as_no_records() {
     let broker = Broker::start_ours(&[]);
     let shell = Shell::new(broker.address());
-    shell.output("printf '%05000d\\n' 1 | klamm produce t");
-    shell.output("klamm group seek g -t t --to start -y");
+    commit_within_a_batch(&shell, 5000, &["g"]);
     shell.output("klamm quota set --client-id '<default>' consumer_byte_rate=1");
     let lag = "klamm lag g --max 60min";
     wait_until("the quota applies", || shell.run(lag).code != Some(0));
@@ -129,14 +148,13 @@ fn a_throttled_fetch_does_not_count_as_no_records() {
 fn a_description_does_not_wait_for_a_quota() {
     let broker = Broker::start_ours(&[]);
     let shell = Shell::new(broker.address());
-    shell.output("printf '%05000d\\n' 1 | klamm produce t");
-    shell.output("klamm group seek g -t t --to start -y");
+    commit_within_a_batch(&shell, 5000, &["g"]);
     shell.output("klamm quota set --client-id '<default>' consumer_byte_rate=400");
     wait_until("the quota applies", || {
         let since = Instant::now();
         let shown = shell.on_terminal("klamm group describe g");
         assert!(since.elapsed() < Duration::from_secs(20), "the timeout is 30 seconds");
-        shown.contains("t 0 0 1 1 - -")
+        shown.contains("t 0 1 2 1 - -")
     });
 }
 
@@ -144,14 +162,12 @@ fn a_description_does_not_wait_for_a_quota() {
 fn the_lag_of_several_groups_does_not_wait_for_a_quota() {
     let broker = Broker::start_ours(&[]);
     let shell = Shell::new(broker.address());
-    shell.output("printf '%050000d\\n' 1 | klamm produce t");
-    shell.output("klamm group seek g -t t --to start -y");
-    shell.output("klamm group seek h -t t --to start -y");
+    commit_within_a_batch(&shell, 50_000, &["g", "h"]);
     shell.output("klamm quota set --client-id '<default>' consumer_byte_rate=400");
     wait_until("the quota applies", || {
         let since = Instant::now();
         let shown = shell.on_terminal("klamm lag g h");
         assert!(since.elapsed() < Duration::from_secs(20), "the throttle time is about two minutes");
-        shown.contains("h t 0 0 1 1 -")
+        shown.contains("h t 0 1 2 1 -")
     });
 }

@@ -3,11 +3,15 @@
 use crate::console::permissions::{AUTHORIZER, allow};
 use crate::console::start;
 use crate::support::batch::Batch;
+use crate::support::console::{record, topic_with};
+use crate::support::group_member::{GroupMember, HEARTBEAT};
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, create_request, produce, topic_name, wait_until_led};
+use crate::support::requests::{
+    Topic, commit_request, create_request, new_group, produce, text, topic_name, wait_until_led,
+};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::DescribeLogDirsRequest;
-use serde_json::Value;
+use kafka_protocol::messages::{DescribeLogDirsRequest, GroupId};
+use serde_json::{Value, json};
 
 const MIRROR: i32 = 10_030;
 const TIER: i32 = 10_040;
@@ -76,11 +80,26 @@ fn each_query_needs_its_permission() {
 fn queries_about_a_topic_or_a_group_need_a_permission_for_it() {
     let (broker, operator) = start(&format!("[kafka]\n{AUTHORIZER}\n\"allow.everyone.if.no.acl.found\" = \"true\""));
     let mut client = Client::connect(broker.address());
-    for kind in ["Topic", "Group"] {
-        allow(&operator, "another", "All", kind, "");
-    }
+    let topic = topic_with(&broker, "open", vec![record("key", "value", &[])]);
+    let (mut member, open) = (broker.client(), GroupId(text("open")));
+    new_group(&mut member);
+    member.call(&commit_request(&open, &topic, 1), 8);
+    let misspelled = GroupMember::new("member", &open, &[topic_name("ordrs")]);
+    assert_eq!(member.call(&misspelled.heartbeat(), HEARTBEAT).error_code, 0);
+    let seen = |client: &mut Client| {
+        let queries = [
+            r#"{"Groups": ["open"]}"#,
+            r#"{"UnknownSubscriptions": ["open"]}"#,
+            r#"{"UnreadTimes": [{"partition": ["open", 0], "ranges": [[0, 1]]}]}"#,
+        ];
+        queries.map(|query| ![json!([]), json!([[]])].contains(&ask(client, APPLICATIONS, query).unwrap()))
+    };
+    assert_eq!(seen(&mut client), [true; 3]);
+    allow(&operator, "another", "All", "Group", "");
+    assert_eq!(seen(&mut client), [false, false, true]);
+    allow(&operator, "another", "All", "Topic", "");
     assert_eq!(ask(&mut client, RECOVERY, PUT_BACK), Err(ResponseError::TopicAuthorizationFailed));
-    assert_eq!(ask(&mut client, APPLICATIONS, r#"{"Group": "open"}"#), Err(ResponseError::GroupAuthorizationFailed));
+    assert_eq!(seen(&mut client), [false; 3]);
     assert_eq!(ask(&mut client, RECOVERY, r#""Unknown""#), Err(ResponseError::InvalidRequest));
     assert_eq!(ask(&mut client, TIER, r#""Report""#), Ok(Value::Null), "the broker has no bucket");
 }

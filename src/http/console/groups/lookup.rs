@@ -4,18 +4,19 @@
 //! groups come from the admin client. Offsets and timestamps come from a replica on this broker, if there is one.
 
 use super::offsets::coordinator;
-use crate::client::admin::{Group, GroupLag, PartitionLag};
+use crate::client::admin::{Group, GroupLag, ListedGroup, PartitionLag};
 use crate::console::brokers;
 use crate::console::partition::AnyPartition;
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
-use crate::lag::{add_offsets, first_unread_time, unread_since};
+use crate::lag::add_offsets;
 use crate::security::{Operation, Resource};
 use crate::snapshot;
 use crate::tools::diagnosis::explain_missing_group;
 use crate::types::{GroupId, GroupKind, OFFSETS_TOPIC, TopicName, TopicPartition};
 use crate::wire::{ErrorCode, name_of};
 use axum::http::StatusCode;
+use klamm_services::applications::unread::{first_unread_time, unread_since};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -118,7 +119,7 @@ fn collect(request: &PageRequest, mut groups: Vec<GroupLag>, is_wanted: impl Fn(
     let is_wanted = |id: &str| is_wanted(id) && request.may_describe(Resource::Group(id));
     groups.retain(|group| group.kind != GroupKind::Share && is_wanted(group.id.as_str()));
     let known: BTreeSet<&str> = groups.iter().map(|group| group.id.as_str()).collect();
-    let is_missing = |id: &str| !known.contains(id) && is_wanted(id);
+    let is_missing = |group: &ListedGroup| !known.contains(group.id.as_str()) && is_wanted(group.id.as_str());
     let others = brokers::ask_coordinators(request, OFFSETS_TOPIC, async |broker| {
         if request.services().authorizer.is_on() {
             request.admin.check_group_access(broker).await?;

@@ -108,8 +108,8 @@ extensions! {
     REGISTRY_TAG = 10_060, DescribeLogDirs, "that of its subject", "0.4.0";
     /// Records for `_schemas`, if it ends at an offset (`ConditionalAppend`)
     SCHEMA_APPEND_TAG = 10_061, DescribeLogDirs, "ClusterAction", "0.4.0";
-    /// Query about the progress of groups, and about connected clients (`applications::query`)
-    APPLICATIONS_TAG = 10_070, DescribeLogDirs, "Describe on the group and its topics; for clients, on the cluster", "0.4.0";
+    /// Query about the progress of groups, the times of unread records, and connected clients (`applications::query`)
+    APPLICATIONS_TAG = 10_070, DescribeLogDirs, "Describe on the group and its topics, or for clients on the cluster; for times, Read on the topic", "0.4.0";
 }
 
 #[cfg(test)]
