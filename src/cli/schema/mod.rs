@@ -5,6 +5,7 @@ mod contents;
 mod copy;
 mod file;
 mod gaps;
+mod list;
 mod lists;
 mod tunnel;
 
@@ -96,7 +97,7 @@ pub(super) fn run(Arguments { call, registry }: &Arguments) -> ExitCode {
     run_to_end(async {
         let own = || open(registry, &call.connection);
         match &call.command {
-            Command::List { subject } => list(&own()?, subject.as_deref(), call.output)?,
+            Command::List { subject } => list::run(&own()?.with_long_lists(), subject.as_deref(), call.output)?,
             Command::Show { subject, version } => show(&read(&own()?, subject, version)?, call.output)?,
             Command::Register(new) => {
                 let mut table = Table::new(&["subject", "id"]);
@@ -157,23 +158,6 @@ fn open_named(name: &str) -> Result<Registry, Failure> {
 
 fn read(registry: &Registry, subject: &str, version: &str) -> Result<Value, Error> {
     registry.call("GET", &format!("/subjects/{}/versions/{}", path_segment(subject), path_segment(version)), "")
-}
-
-fn list(registry: &Registry, subject: Option<&str>, output: Output) -> Result<(), Failure> {
-    let path = subject.map_or("/subjects".into(), |subject| format!("/subjects/{}/versions", path_segment(subject)));
-    let mut table = Table::new(&["subject", "version", "id", "format"]);
-    for item in registry.call("GET", &path, "")?.as_array().into_iter().flatten() {
-        let (name, version) =
-            subject.map_or((item.as_str().unwrap_or_default(), "latest".into()), |name| (name, item.to_string()));
-        let found = read(registry, name, &version)?;
-        table.row(cells![
-            name,
-            found["version"].clone(),
-            found["id"].clone(),
-            found["schemaType"].as_str().unwrap_or("AVRO")
-        ]);
-    }
-    output.print(&table)
 }
 
 fn show(version: &Value, output: Output) -> Result<(), Failure> {

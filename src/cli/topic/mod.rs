@@ -5,7 +5,7 @@ pub(super) mod create;
 mod list;
 
 use super::cluster::replicas;
-use super::input::position::{Position, offsets_at, parse_position};
+use super::input::position::{Position, offsets_at, parse_position, starts_and_ends};
 use super::input::previewed::PreviewedTopics;
 use super::input::subscription::pattern;
 use super::output::{Output, Table, cells, named, report_done};
@@ -21,7 +21,6 @@ use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{BrokerId, CreatePartitionsRequest};
 use list::name_of;
-use regex::Regex;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::process::ExitCode;
@@ -309,38 +308,41 @@ async fn delete(
     confirmation: Confirmation,
 ) -> Result<(), Failure> {
     let all = cluster.metadata(None).await?.topics;
-    let whole = |name: &String| if regex { format!("^(?:{name})$") } else { format!("^{}$", regex::escape(name)) };
-    let wanted: Vec<Regex> = names.iter().map(|name| pattern(&whole(name))).collect::<Result<_, _>>()?;
-    if let Some((name, _)) =
-        names.iter().zip(&wanted).find(|(_, wanted)| !all.iter().any(|t| wanted.is_match(name_of(t))))
-    {
-        let code = ErrorCode::UnknownTopicOrPartition.code();
-        check(code, None, format!("topic {name}"))?;
+    let mut wanted = BTreeSet::new();
+    let existing = BTreeSet::from_iter(all.iter().map(name_of));
+    for name in names {
+        let matching = if regex {
+            let whole = pattern(&format!("^(?:{name})$"))?;
+            Vec::from_iter(existing.iter().copied().filter(|topic| whole.is_match(topic)))
+        } else {
+            Vec::from_iter(existing.get(name.as_str()).copied())
+        };
+        if matching.is_empty() {
+            check(ErrorCode::UnknownTopicOrPartition.code(), None, format!("topic {name}"))?;
+        }
+        wanted.extend(matching);
     }
     // A regular expression never matches internal topics. They must be named in full.
-    let is_wanted = |topic: &&MetadataResponseTopic| {
-        wanted.iter().any(|wanted| wanted.is_match(name_of(topic))) && !(regex && topic.is_internal)
-    };
+    let is_wanted = |topic: &&MetadataResponseTopic| wanted.contains(name_of(topic)) && !(regex && topic.is_internal);
     let topics: Vec<&MetadataResponseTopic> = all.iter().filter(is_wanted).collect();
     let previewed = PreviewedTopics::look_up(cluster, topics.iter().map(|topic| name_of(topic)).collect()).await?;
+    let led = |topic: &MetadataResponseTopic| {
+        let led = topic.partitions.iter().filter(|partition| partition.leader_id.0 >= 0);
+        Vec::from_iter(led.map(|partition| (name_of(topic).to_owned(), partition.partition_index)))
+    };
+    // The records after an open transaction are deleted, too.
+    let all_led = Vec::from_iter(topics.iter().flat_map(|topic| led(topic)));
+    let (starts, ends) = starts_and_ends(cluster, &all_led, Isolation::ReadUncommitted).await?;
     let mut preview = String::from("This deletes topics with all their records:\n");
     for topic in &topics {
         let name = name_of(topic);
-        let partitions: Vec<Partition> = topic
-            .partitions
-            .iter()
-            .filter(|p| p.leader_id.0 >= 0)
-            .map(|p| (name.to_owned(), p.partition_index))
-            .collect();
+        let partitions = led(topic);
         let unknown = match topic.partitions.len() - partitions.len() {
             0 => String::new(),
             count => format!(", and an unknown number in {} without a leader", counted(count, "partition")),
         };
-        let starts = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::Start)).await?;
-        // The records after an open transaction are deleted, too.
-        let ends = partitions.into_iter().map(|partition| (partition, OffsetSpec::End));
-        let ends = BTreeMap::from_iter(cluster.offsets(ends, Isolation::ReadUncommitted).await?);
-        let records = plural(offsets_between(&starts, &ends), "record");
+        let count = |partition: &Partition| Some((ends.get(partition)? - starts.get(partition)?).max(0));
+        let records = plural(partitions.iter().filter_map(count).sum::<i64>(), "record");
         preview += &format!("  {name}: {}, up to {records}{unknown}\n", plural(topic.partitions.len(), "partition"));
         preview.extend(crate::tools::losses::for_topic(name).map(|loss| format!("    {loss}\n")));
     }

@@ -23,6 +23,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3);
 /// How long a patient client waits for one request that is over the registry's rate limit.
 const PATIENCE: Duration = Duration::from_secs(120);
 const RESPONSE_BYTES_MAX: u64 = 4 << 20;
+const LIST_BYTES_MAX: u64 = 256 << 20;
 /// For one schema, directly and indirectly.
 const REFERENCES_MAX: usize = 100;
 /// For one schema with its references.
@@ -89,6 +90,7 @@ pub(super) struct Api {
     servers: Vec<Server>,
     /// Whether [`Api::call`] repeats requests.
     pub(super) is_patient: bool,
+    pub(super) takes_long_lists: bool,
 }
 
 /// Carries requests to the registry in a broker, without HTTP.
@@ -124,11 +126,15 @@ impl Api {
         let agent = http_client(config.trusted.as_ref(), config.timeout.unwrap_or(TIMEOUT));
         let agent = agent.map_err(|error| Error::Config(error.to_string()))?;
         let servers = config.url.split(',').map(|url| Server::parse(url.trim(), config, &agent));
-        Ok(Api { servers: servers.collect::<Result<_, _>>()?, is_patient: false })
+        Ok(Api { servers: servers.collect::<Result<_, _>>()?, is_patient: false, takes_long_lists: false })
     }
 
     pub(super) fn built_in(transport: Box<dyn Transport>) -> Api {
-        Api { servers: vec![Server { url: "the broker".into(), route: Route::BuiltIn(transport) }], is_patient: false }
+        Api {
+            servers: vec![Server { url: "the broker".into(), route: Route::BuiltIn(transport) }],
+            is_patient: false,
+            takes_long_lists: false,
+        }
     }
 
     /// Sends any request to the first server that responds.
@@ -155,10 +161,11 @@ impl Api {
     }
 
     fn call_once(&self, method: &str, path: &str, body: &str) -> Result<Value, (Error, Retry)> {
+        let bytes_max = if self.takes_long_lists { LIST_BYTES_MAX } else { RESPONSE_BYTES_MAX };
         let mut failure = None;
         for server in &self.servers {
             let unavailable = |reason| Error::Unavailable { url: server.url.clone(), reason };
-            let RawResponse { status, retry_after, body } = match server.send(method, path, body) {
+            let RawResponse { status, retry_after, body } = match server.send(method, path, body, bytes_max) {
                 Ok(response) => response,
                 Err(reason) => {
                     failure = Some((unavailable(reason), Retry::Interrupted));
@@ -335,7 +342,7 @@ impl Server {
         })
     }
 
-    fn send(&self, method: &str, path: &str, body: &str) -> Result<RawResponse, String> {
+    fn send(&self, method: &str, path: &str, body: &str, bytes_max: u64) -> Result<RawResponse, String> {
         let (agent, authorization) = match &self.route {
             Route::Http { agent, authorization } => (agent, authorization),
             Route::BuiltIn(transport) => {
@@ -350,15 +357,16 @@ impl Server {
             request = request.header("Authorization", &authorization.0);
         }
         let sent = if body.is_empty() {
-            run(agent, request, ())
+            run(agent, request, (), bytes_max)
         } else {
-            run(agent, request.header("Content-Type", SENT), body)
+            run(agent, request.header("Content-Type", SENT), body, bytes_max)
         };
         sent.map_err(explain)
     }
 
     fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Failure> {
-        let RawResponse { status, retry_after, body } = self.send("GET", path, "").map_err(Failure::Other)?;
+        let RawResponse { status, retry_after, body } =
+            self.send("GET", path, "", RESPONSE_BYTES_MAX).map_err(Failure::Other)?;
         if status.is_success() {
             let parsed = serde_json::from_slice(&body);
             return parsed
@@ -390,9 +398,14 @@ impl Server {
     }
 }
 
-fn run(agent: &Agent, request: request::Builder, body: impl AsSendBody) -> Result<RawResponse, ureq::Error> {
+fn run(
+    agent: &Agent,
+    request: request::Builder,
+    body: impl AsSendBody,
+    bytes_max: u64,
+) -> Result<RawResponse, ureq::Error> {
     let mut response = agent.run(agent.configure_request(request.body(body)?).http_status_as_error(false).build())?;
-    let body = response.body_mut().with_config().limit(RESPONSE_BYTES_MAX).read_to_vec()?;
+    let body = response.body_mut().with_config().limit(bytes_max).read_to_vec()?;
     let seconds = response.headers().get("retry-after").and_then(|value| value.to_str().ok()?.parse().ok());
     Ok(RawResponse { status: response.status(), retry_after: seconds.map(Duration::from_secs), body })
 }

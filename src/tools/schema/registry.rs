@@ -60,6 +60,13 @@ impl Registry {
         self
     }
 
+    /// Lets a response have up to 256 MiB instead of 4, for a list of all schemas.
+    #[must_use]
+    pub fn with_long_lists(mut self) -> Registry {
+        self.api.takes_long_lists = true;
+        self
+    }
+
     /// Keeps fewer compiled schemas, if the memory limit demands it.
     #[must_use]
     pub fn within(mut self, memory: MaxMemory) -> Registry {

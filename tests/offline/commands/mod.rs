@@ -15,6 +15,7 @@ pub(crate) mod queues;
 mod reading;
 mod records;
 mod registries;
+mod request_counts;
 mod schemas;
 mod start_topics;
 mod streams_groups;
