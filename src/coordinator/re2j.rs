@@ -16,6 +16,7 @@ mod tests;
 use crate::system::thread_time;
 use crate::types::{CLASS_WORK_MAX, class_work};
 use regex::bytes::{Regex, RegexBuilder};
+use std::cell::Cell;
 use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::fmt::Write;
@@ -23,6 +24,8 @@ use std::time::Duration;
 
 /// The maximum length of an expression, in bytes. It can name thousands of topics.
 const EXPRESSION_BYTES_MAX: usize = 256 << 10;
+/// Asking for the processor time takes longer than an ordinary match.
+const NAMES_PER_CHECK: usize = 16;
 /// The memory that a compiled expression may take, in bytes.
 const COMPILED_BYTES_MAX: usize = 8 << 20;
 /// The processor time that an expression may take, for all names together.
@@ -61,6 +64,7 @@ impl From<&str> for InvalidExpression {
 #[derive(Debug)]
 pub struct Expression {
     whole: Regex,
+    names_matched: Cell<usize>,
     /// The processor time of the thread at which the limit is reached.
     ends_at: Duration,
 }
@@ -86,7 +90,7 @@ pub fn compile(expression: &str) -> Result<Expression, InvalidExpression> {
         // A translated expression can have no other error.
         _ => "its groups or repetitions are nested too deeply".into(),
     })?;
-    Ok(Expression { whole, ends_at })
+    Ok(Expression { whole, names_matched: Cell::new(0), ends_at })
 }
 
 impl Expression {
@@ -95,7 +99,8 @@ impl Expression {
     /// # Errors
     /// The expression has taken too long.
     pub fn matches(&self, name: &str) -> Result<bool, InvalidExpression> {
-        if thread_time() > self.ends_at {
+        self.names_matched.update(|count| count + 1);
+        if self.names_matched.get() % NAMES_PER_CHECK == 1 && thread_time() > self.ends_at {
             return Err(InvalidExpression(format!("matching takes longer than {PROCESSOR_TIME_MAX:?}")));
         }
         Ok(self.whole.is_match(name.as_bytes()))

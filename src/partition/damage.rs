@@ -305,10 +305,7 @@ impl PartitionManager {
         sync_recovered(&partitions[index..=index]);
         let reopened = HostedTopic::new(topic.metadata.clone(), partitions, self.versions.next());
         let is_online = reopened.partition(name.partition).map(|one| one.log().complete_indexes()).is_ok();
-        self.publish(
-            directory,
-            before.topics().filter(|other| other.id != topic.id).cloned().chain([reopened]).collect(),
-        );
+        self.publish(directory, before.with(&[reopened]));
         self.log_health.send_replace(());
         self.applied.send_modify(|_| {});
         is_online

@@ -1,7 +1,7 @@
 //! The topics of the cluster, with the partitions that this broker hosts.
 //!
 //! Invariant: all values here are immutable. [`PartitionManager`](super::PartitionManager) replaces them as a whole, so that a lookup takes
-//! no lock.
+//! no lock. The maps are persistent, so that a change of one topic copies only a few others.
 
 use super::LookupError;
 use super::hosted::Partition;
@@ -9,7 +9,7 @@ use crate::config::LogConfig;
 use crate::metadata;
 use crate::storage::Log;
 use crate::types::{PartitionIndex, TopicId, TopicName};
-use std::collections::HashMap;
+use imbl::{HashMap, OrdMap};
 use std::sync::Arc;
 
 /// The state of a partition on this broker.
@@ -139,23 +139,51 @@ impl HostedTopic {
 }
 
 /// All topics of the cluster, with their partitions on this broker.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct HostedTopics {
     by_name: HashMap<TopicName, Arc<HostedTopic>>,
     by_id: HashMap<TopicId, Arc<HostedTopic>>,
+    by_version: OrdMap<u64, Arc<HostedTopic>>,
+    /// Those of the last image that was applied completely.
+    pub(super) applied: metadata::Topics,
+    opened_count: usize,
+    cluster_partition_count: usize,
 }
 
 impl HostedTopics {
-    pub(super) fn new(topics: Vec<Arc<HostedTopic>>) -> HostedTopics {
-        HostedTopics {
-            by_name: topics.iter().map(|topic| (topic.name.clone(), topic.clone())).collect(),
-            by_id: topics.into_iter().map(|topic| (topic.id, topic)).collect(),
+    /// A clone in which these topics are added, or replace those with their ids.
+    pub(super) fn with(&self, topics: &[Arc<HostedTopic>]) -> HostedTopics {
+        let mut hosted = self.clone();
+        for topic in topics {
+            hosted.remove(topic.id);
+            hosted.by_name.insert(topic.name.clone(), topic.clone());
+            hosted.by_id.insert(topic.id, topic.clone());
+            hosted.by_version.insert(topic.version, topic.clone());
+            hosted.opened_count += topic.opened_count;
+            hosted.cluster_partition_count += topic.partition_count();
         }
+        hosted
+    }
+
+    pub(super) fn remove(&mut self, id: TopicId) -> Option<Arc<HostedTopic>> {
+        let topic = self.by_id.remove(&id)?;
+        if self.by_name.get(&topic.name).is_some_and(|named| named.id == id) {
+            self.by_name.remove(&topic.name);
+        }
+        self.by_version.remove(&topic.version);
+        self.opened_count -= topic.opened_count;
+        self.cluster_partition_count -= topic.partition_count();
+        Some(topic)
     }
 
     /// All topics, in no particular order.
     pub fn topics(&self) -> impl Iterator<Item = &Arc<HostedTopic>> {
-        self.by_id.values()
+        self.by_version.values()
+    }
+
+    /// The topics with a higher version than this.
+    pub(super) fn newer_than(&self, version: u64) -> impl Iterator<Item = &Arc<HostedTopic>> {
+        self.by_version.range(version + 1..).map(|(_, topic)| topic)
     }
 
     /// Finds a topic by its name.
@@ -171,12 +199,19 @@ impl HostedTopics {
 
     /// The number of partitions whose logs were opened.
     pub(super) fn partition_count(&self) -> usize {
-        self.topics().map(|topic| topic.opened_count).sum()
+        self.opened_count
+    }
+
+    /// The number of partitions on all brokers, once these topics are added or changed.
+    pub(super) fn cluster_partition_count_with(&self, changed: &[&Arc<metadata::Topic>]) -> usize {
+        let known = changed.iter().filter_map(|topic| self.topic_by_id(topic.id)).map(|topic| topic.partition_count());
+        self.cluster_partition_count - known.sum::<usize>()
+            + changed.iter().map(|topic| topic.partitions.len()).sum::<usize>()
     }
 
     /// The partitions whose logs were opened. Some may have failed since.
     pub fn partitions(&self) -> impl Iterator<Item = &Arc<Partition>> {
-        self.by_id.values().flat_map(|topic| &topic.partitions).filter_map(|hosted| match hosted {
+        self.topics().flat_map(|topic| &topic.partitions).filter_map(|hosted| match hosted {
             HostedPartition::Online(partition) => Some(partition),
             HostedPartition::DiskFull | HostedPartition::Offline | HostedPartition::NotHosted => None,
         })

@@ -31,7 +31,7 @@ use crate::storage::{self, DataDirectory, FoundPartition, Provenance, Registrati
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId};
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -46,6 +46,8 @@ pub struct PartitionManager {
     pub(super) local: BrokerId,
     /// The configuration, with the dynamic broker settings.
     config: watch::Sender<Arc<BrokerConfig>>,
+    /// The same as of the last applied image, when it holds for all logs.
+    pub(super) applied_config: ArcSwap<BrokerConfig>,
     pub(super) clock: Clock,
     pub(super) disk: Disk,
     pub(super) reserve: Arc<storage::DiskReserve>,
@@ -107,6 +109,7 @@ impl PartitionManager {
         };
         PartitionManager {
             local: config.node_id,
+            applied_config: ArcSwap::new(config.clone()),
             config: watch::Sender::new(config),
             clock,
             disk: directory.disk().clone(),
@@ -281,11 +284,13 @@ impl PartitionManager {
         let Some(directory) = &*directory else { return };
         let before = self.hosted.load_full();
         self.has_unclean_epochs.store(image.records_unclean_elections(), Ordering::Relaxed);
+        let changes = image.topic_map().changes_since(&before.applied);
         // Deleted topics go first: a new topic may have the same name, and needs the directory.
-        let (remaining, deleted): (Vec<_>, Vec<_>) =
-            before.topics().cloned().partition(|topic| image.topic_by_id(topic.id).is_some());
+        let mut remaining = HostedTopics::clone(&before);
+        let gone = changes.deleted.iter().filter(|topic| image.topic_by_id(topic.id).is_none());
+        let deleted = Vec::from_iter(gone.filter_map(|topic| remaining.remove(topic.id)));
         if !deleted.is_empty() {
-            self.hosted.store(Arc::new(HostedTopics::new(remaining)));
+            self.hosted.store(Arc::new(remaining.clone()));
             deleted.iter().for_each(|topic| self.versions.record_deletion(topic));
             deleted.iter().for_each(|topic| Self::remove_topic(directory, topic));
             self.free_for_limit(directory, &deleted);
@@ -296,27 +301,30 @@ impl PartitionManager {
             self.background.deletions.notify_one();
             self.request_checkpoint_of_directories();
         }
-        let unchanged = |topic: &Arc<metadata::Topic>| {
-            before.topic_by_id(topic.id).filter(|hosted| Arc::ptr_eq(&hosted.metadata, topic)).cloned()
-        };
-        let mut topics: Vec<_> = image.topics().filter_map(unchanged).collect();
         let has_machine_changed = self.apply_machine(image);
-        if self.apply_dynamic_settings(image) || has_machine_changed {
-            topics.iter().for_each(|topic| self.configure(topic));
+        let has_new_settings = self.apply_dynamic_settings(image) || has_machine_changed;
+        if has_new_settings {
+            let changed = HashSet::<_>::from_iter(changes.changed.iter().map(|topic| topic.id));
+            remaining.topics().filter(|topic| !changed.contains(&topic.id)).for_each(|topic| self.configure(topic));
         }
-        let changed: Vec<_> = image.topics().filter(|topic| unchanged(topic).is_none()).collect();
-        if self.reserve.size_limit().is_set() {
-            // Those of other brokers count too. That only makes the first segments of a log smaller.
-            self.reserve.size_limit().set_partition_count(image.topics().map(|topic| topic.partitions.len()).sum());
-        }
-        topics.extend(self.host(directory, &changed, &before));
+        // Those of other brokers count too. That only makes the first segments of a log smaller.
+        self.reserve.size_limit().set_partition_count(remaining.cluster_partition_count_with(&changes.changed));
+        let opened = self.host(directory, &changes.changed, &before);
         if directory.may_have_lost_records() && !self.may_have_lost_records.swap(true, Ordering::Relaxed) {
             self.has_unreported_loss.store(true, Ordering::Relaxed);
         }
-        self.publish(directory, topics);
+        let mut hosted = remaining.with(&opened);
+        hosted.applied = image.topic_map().clone();
+        let is_registered = !has_new_settings && self.is_registration_current(&opened, &deleted);
+        self.save_boot_record(directory, &hosted);
+        if !is_registered {
+            self.save_registration(&hosted);
+        }
+        self.store_hosted(hosted);
         if self.config().roles().contains(&"controller") && image.brokers.keys().eq([&self.local]) {
             directory.save_applied(image.position);
         }
+        self.applied_config.store(self.config());
         self.applied.send_replace(image.position.offset);
     }
 
@@ -338,26 +346,27 @@ impl PartitionManager {
         let Some(directory) = &*directory else { return };
         directory.refill_startup_reserve();
         let before = self.hosted.load_full();
-        let (failed, mut topics): (Vec<_>, Vec<_>) = before.topics().cloned().partition(|topic| topic.has_full_disk());
+        let failed = Vec::from_iter(before.topics().filter(|topic| topic.has_full_disk()).map(|topic| &topic.metadata));
         if failed.is_empty() {
             return;
         }
-        let metadata: Vec<_> = failed.iter().map(|topic| &topic.metadata).collect();
-        topics.extend(self.host(directory, &metadata, &before));
-        self.publish(directory, topics);
+        self.publish(directory, before.with(&self.host(directory, &failed, &before)));
         self.log_health.send_replace(());
         // The fetchers look up their partitions again.
         self.applied.send_modify(|_| {});
     }
 
     /// Makes opened topics visible, after the data directory has recorded that they are in use.
-    pub(super) fn publish(&self, directory: &DataDirectory, topics: Vec<Arc<HostedTopic>>) {
-        let hosted = HostedTopics::new(topics);
+    pub(super) fn publish(&self, directory: &DataDirectory, hosted: HostedTopics) {
+        self.save_boot_record(directory, &hosted);
+        self.save_registration(&hosted);
+        self.store_hosted(hosted);
+    }
+
+    fn save_boot_record(&self, directory: &DataDirectory, hosted: &HostedTopics) {
         if let Err(e) = directory.save_boot_record(|| hosted.logs()) {
             warn!(error = %e, "could not record that the logs are in use; recovery after a crash may tolerate too much damage");
         }
-        self.save_registration(&hosted);
-        self.store_hosted(hosted);
     }
 
     /// Notes which brokers share this machine. Returns whether that has changed, so that other records may have to wait for the disk.

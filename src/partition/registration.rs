@@ -11,6 +11,7 @@ use crate::config::LogConfig;
 use crate::runtime::logging::{debug, error};
 use crate::storage::RegistrationFile;
 use crate::types::TopicId;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use uuid::Uuid;
 
@@ -56,6 +57,15 @@ impl PartitionManager {
             debug!(%error, "could not write klamm.registration; after a crash, the replicas will count as incomplete");
             remove(file);
         }
+    }
+
+    /// Whether the file needs no change for these topics. Blocks on the disk.
+    pub(super) fn is_registration_current(&self, changed: &[Arc<HostedTopic>], deleted: &[Arc<HostedTopic>]) -> bool {
+        self.registration.lock().as_ref().is_none_or(|file| {
+            file.is_saved()
+                && !deleted.iter().any(|topic| file.lists(topic.id))
+                && changed.iter().all(|topic| file.lists(topic.id) || !sync_if_required(topic))
+        })
     }
 
     /// Asks for a checkpoint after a log was opened or removed, as long as the file vouches for the replicas. After a crash, the next process

@@ -75,10 +75,8 @@ impl PartitionManager {
     }
 
     fn end_epochs(&self, hosted: &HostedTopics, image: &ClusterImage) {
-        for here in hosted.topics() {
-            let Some(topic) = image.topic_by_id(here.id).filter(|topic| !Arc::ptr_eq(topic, &here.metadata)) else {
-                continue;
-            };
+        for topic in image.topic_map().changes_since(&hosted.applied).changed {
+            let Some(here) = hosted.topic_by_id(topic.id) else { continue };
             for partition in here.online_partitions() {
                 let Some(new) = topic.partition(partition.topic_partition().partition) else { continue };
                 let before = partition.role();
@@ -99,11 +97,10 @@ impl PartitionManager {
             Some(old) if *old.replicas == [self.local] && *new.replicas == [self.local] => false,
             Some(old) => old.leader != new.leader || old.leader_epoch <= last_ended_epoch(new, self.local),
         };
-        image.topics().any(|topic| {
+        image.topic_map().changes_since(&hosted.applied).changed.into_iter().any(|topic| {
             let known = hosted.topic_by_id(topic.id).map(|hosted| &hosted.metadata);
             let old = |index: usize| known?.partitions.get(index);
-            known.is_none_or(|known| !Arc::ptr_eq(known, topic))
-                && topic.partitions.iter().enumerate().any(|(index, new)| is_taken(old(index), new))
+            topic.partitions.iter().enumerate().any(|(index, new)| is_taken(old(index), new))
         })
     }
 }

@@ -126,9 +126,9 @@ impl TopicCursor {
         let hosted = hosted.load();
         // Restored metadata can bring a topic back.
         deleted.retain(|topic| hosted.topic_by_id(topic.id).is_none());
-        let is_due =
-            |topic: &&Arc<HostedTopic>| are_all || topic.version > self.version || self.kept.contains(&topic.id);
-        let topics: Vec<_> = hosted.topics().filter(is_due).cloned().collect();
+        let known = if are_all { 0 } else { self.version };
+        let kept = self.kept.iter().filter_map(|id| hosted.topic_by_id(*id)).filter(|topic| topic.version <= known);
+        let topics: Vec<_> = kept.chain(hosted.newer_than(known)).cloned().collect();
         self.version = topics.iter().map(|topic| topic.version).fold(self.version, u64::max);
         self.kept = HashSet::new();
         ChangedTopics { topics, deleted, are_all }

@@ -5,8 +5,9 @@
 use crate::formats::Forms;
 use crate::records::{Key, Record, SchemaValue, Setting, subject_deletion};
 use crate::subject::Subject;
+use imbl::{HashMap, OrdMap, OrdSet};
 use serde_json::{Map, Value};
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::{Arc, OnceLock};
 use uuid::Uuid;
 
@@ -16,12 +17,12 @@ pub(crate) const SKIP_VERSION: i32 = 2;
 /// A subject and the number of one of its versions.
 pub(crate) type Place = (Subject, i32);
 
-/// All schemas and settings.
+/// All schemas and settings. A clone shares what has not changed, so a request can keep one while the next record is applied.
 #[derive(Clone, Default)]
 pub struct State {
-    versions: BTreeMap<Place, Arc<Version>>,
-    by_id: HashMap<i32, BTreeSet<Place>>,
-    by_guid: HashMap<Uuid, BTreeSet<Place>>,
+    versions: OrdMap<Place, Arc<Version>>,
+    by_id: OrdSet<(i32, Place)>,
+    by_guid: OrdSet<(Uuid, Place)>,
     /// By context.
     highest_ids: HashMap<String, i32>,
     /// By context: the events for which its ids have skipped ahead.
@@ -112,8 +113,9 @@ impl State {
                 // Redpanda deletes all versions, whether or not it names one.
                 let last = value.remove("version").filter(|_| redpanda_offset.is_none());
                 let last = last.map_or(Ok(i32::MAX), serde_json::from_value)?;
-                for (_, version) in self.versions.range_mut((subject.clone(), i32::MIN)..=(subject, last)) {
-                    Arc::make_mut(version).value.deleted = true;
+                let deleted = self.versions(&subject).take_while(|one| one.value.version <= last);
+                for place in Vec::from_iter(deleted.map(Version::place)) {
+                    Arc::make_mut(&mut self.versions[&place]).value.deleted = true;
                 }
             }
             (Key::ClearSubject(scope), Some(_)) => {
@@ -138,9 +140,9 @@ impl State {
         let mut value = SchemaValue { version: place.1, ..serde_json::from_value(value.into())? };
         value.content.drop_defaults();
         self.remove(&place);
-        self.by_id.entry(value.id).or_default().insert(place.clone());
+        self.by_id.insert((value.id, place.clone()));
         for guid in value.guids() {
-            self.by_guid.entry(guid).or_default().insert(place.clone());
+            self.by_guid.insert((guid, place.clone()));
         }
         let version = Version { subject: place.0.clone(), guid: value.guid(), value, forms: OnceLock::new() };
         self.versions.insert(place, Arc::new(version));
@@ -149,9 +151,9 @@ impl State {
 
     fn remove(&mut self, place: &Place) {
         let Some(old) = self.versions.remove(place) else { return };
-        self.by_id.entry(old.value.id).or_default().remove(place);
+        self.by_id.remove(&(old.value.id, place.clone()));
         for guid in old.value.guids() {
-            self.by_guid.entry(guid).or_default().remove(place);
+            self.by_guid.remove(&(guid, place.clone()));
         }
     }
 
@@ -181,11 +183,20 @@ impl State {
 
     /// In all contexts.
     pub(crate) fn with_id(&self, id: i32) -> impl Iterator<Item = &Version> {
-        self.by_id.get(&id).into_iter().flatten().map(|place| &*self.versions[place])
+        self.listed_under(&self.by_id, id)
     }
 
     pub(crate) fn with_guid(&self, guid: Uuid) -> impl Iterator<Item = &Version> {
-        self.by_guid.get(&guid).into_iter().flatten().map(|place| &*self.versions[place])
+        self.listed_under(&self.by_guid, guid)
+    }
+
+    fn listed_under<'a, K: Copy + Ord>(
+        &'a self,
+        index: &'a OrdSet<(K, Place)>,
+        key: K,
+    ) -> impl Iterator<Item = &'a Version> {
+        let later = index.range((key, (Subject::default(), i32::MIN))..);
+        later.take_while(move |(other, _)| *other == key).map(|(_, place)| &*self.versions[place])
     }
 
     /// The versions that refer to a subject, each with the number that it names.

@@ -31,19 +31,19 @@ impl GroupCoordinator {
     /// Follows the metadata: hosts the partitions that this broker leads, and deletes the offsets of deleted topics. Runs until the
     /// sender of `images` is dropped.
     async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
-        let mut known = topics(take_current(&mut images).as_ref());
+        let mut known = take_current(&mut images).topic_map().clone();
         let mut group_configs = images.current().group_configs.clone();
         loop {
             let image = take_current(&mut images);
             self.runtime.partitions().wait_applied(image.position.offset).await;
             self.host();
-            let now = topics(&image);
-            let deleted: HashMap<TopicName, TopicId> =
-                known.into_iter().filter(|(id, _)| !now.contains_key(id)).map(|(id, name)| (name, id)).collect();
+            let mut deleted = image.topic_map().changes_since(&known).deleted;
+            deleted.retain(|topic| image.topic_by_id(topic.id).is_none());
+            let deleted = HashMap::from_iter(deleted.into_iter().map(|topic| (topic.name.clone(), topic.id)));
             if !deleted.is_empty() {
                 self.delete_topics(&deleted);
             }
-            known = now;
+            known = image.topic_map().clone();
             if !Arc::ptr_eq(&group_configs, &image.group_configs) {
                 self.report_new_delays(&group_configs, &image);
                 group_configs = image.group_configs.clone();
@@ -88,8 +88,4 @@ impl GroupCoordinator {
             }
         }
     }
-}
-
-fn topics(image: &ClusterImage) -> HashMap<TopicId, TopicName> {
-    image.topics().map(|topic| (topic.id, topic.name.clone())).collect()
 }

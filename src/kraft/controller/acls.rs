@@ -80,7 +80,7 @@ pub(super) fn decide_creation(image: &ClusterImage, acls: &[Acl], mut new_id: im
 }
 
 pub(super) fn decide_deletion(image: &ClusterImage, filters: &[AclFilter]) -> Decision<DeletedAcls> {
-    let lookup = Lookup::new(image.acls.iter().collect());
+    let lookup = Lookup::new(of_named_resources(image, filters).unwrap_or_else(|| image.acls.iter().collect()));
     let mut listings = HashMap::<*const Acl, usize>::new();
     let mut has_room =
         |acl: &Arc<Acl>| *listings.entry(Arc::as_ptr(acl)).and_modify(|count| *count += 1).or_insert(1) <= LISTINGS_MAX;
@@ -92,6 +92,15 @@ pub(super) fn decide_deletion(image: &ClusterImage, filters: &[AclFilter]) -> De
     let ids = gone.into_iter().filter_map(|acl| image.acls.id(acl));
     let records = ids.map(|id| RemoveAccessControlEntryRecord { id }.into());
     (records.collect(), deleted)
+}
+
+/// The ACLs of the resources that the filters name, in their order. `None` if a filter can select those of others.
+fn of_named_resources<'a>(image: &'a ClusterImage, filters: &'a [AclFilter]) -> Option<Vec<&'a Arc<Acl>>> {
+    let resource = |filter: &'a AclFilter| {
+        filter.resource_type.zip(filter.resource_name.as_deref()).filter(|_| filter.pattern != PatternFilter::Match)
+    };
+    let resources: BTreeSet<_> = filters.iter().map(resource).collect::<Option<_>>()?;
+    Some(resources.into_iter().flat_map(|(kind, name)| image.acls.of_resource(kind, name)).collect())
 }
 
 /// Finds the ACLs that a filter may select, so that many filters need not read all ACLs each. The maps have positions in `acls`.

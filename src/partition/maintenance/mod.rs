@@ -11,6 +11,7 @@ mod compaction;
 mod compaction_state;
 pub(super) mod flushes;
 pub(super) mod max_size;
+mod new_settings;
 pub(super) mod rounds;
 mod tasks;
 

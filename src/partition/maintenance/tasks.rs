@@ -5,6 +5,7 @@
 //! * work that blocks on the disk runs on blocking threads;
 //! * tasks only end when the broker stops.
 
+use super::new_settings::NewSettings;
 use super::{Maintenance, rounds};
 use crate::runtime::logging::warn;
 use crate::runtime::{Clock, Task, on_blocking_pool, spawn_blocking};
@@ -139,11 +140,10 @@ async fn flush_due(maintenance: Arc<Maintenance>) {
 
 /// Cleans compacted logs on separate threads with low priority.
 async fn clean_logs(maintenance: Arc<Maintenance>) {
-    let (mut applied, mut config) =
-        (maintenance.partitions().subscribe_applied(), maintenance.partitions().subscribe_config());
+    let mut compacted = NewSettings::new(maintenance.partitions(), |config| config.compaction.is_some());
+    let mut config = maintenance.partitions().subscribe_config();
     let mut sizes = maintenance.partitions().subscribe_size_report();
     loop {
-        applied.mark_unchanged();
         config.mark_unchanged();
         let cleaner = maintenance.partitions().config().storage.cleaner.filter(|_| maintenance.has_compacted_logs());
         let count = cleaner.map_or(0, |cleaner| cleaner.threads);
@@ -165,8 +165,7 @@ async fn clean_logs(maintenance: Arc<Maintenance>) {
             () = tokio::time::sleep(pause) => {}
             () = lacks_space, if cleaner.is_some() => {}
             changed = config.changed() => if changed.is_err() { return },
-            // The first compacted topic may have been created.
-            changed = applied.changed(), if cleaner.is_none() => if changed.is_err() { return },
+            () = compacted.changed(), if cleaner.is_none() => {}
         }
     }
 }
@@ -219,16 +218,14 @@ async fn sync_recovered_directories(maintenance: Arc<Maintenance>) {
 
 /// Flushes records that are older than `flush.ms`. Checks when the next ones are due, or every `log.flush.scheduler.interval.ms`.
 async fn sync_old(maintenance: Arc<Maintenance>) {
-    let mut applied = maintenance.partitions().subscribe_applied();
+    let mut limited = NewSettings::new(maintenance.partitions(), |config| config.flush_age_max.is_some());
     loop {
-        applied.mark_unchanged();
         let shared = maintenance.clone();
         let pause = on_blocking_pool(move || shared.find_old_records()).await;
         let pause = pause.map_or(FOREVER, |pause| pause.clamp(INTERVAL_MIN, FOREVER));
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
-            // The setting of a topic may have changed.
-            changed = applied.changed() => if changed.is_err() { return },
+            () = limited.changed() => {}
         }
     }
 }

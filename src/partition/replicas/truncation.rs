@@ -94,11 +94,10 @@ impl PartitionManager {
             });
             changed.entry(topic.id).or_insert_with(|| topic.partitions.clone())[position] = hosted;
         }
-        let topics = before.topics().map(|topic| match changed.remove(&topic.id) {
-            Some(partitions) => HostedTopic::new(topic.metadata.clone(), partitions, self.versions.next()),
-            None => topic.clone(),
+        let replaced = changed.into_iter().filter_map(|(id, partitions)| {
+            Some(HostedTopic::new(before.topic_by_id(id)?.metadata.clone(), partitions, self.versions.next()))
         });
-        self.store_hosted(HostedTopics::new(topics.collect()));
+        self.store_hosted(before.with(&Vec::from_iter(replaced)));
         self.background.deletions.notify_one();
         if has_failed || !unchanged.is_empty() {
             self.log_health.send_replace(());

@@ -119,3 +119,18 @@ pub struct Acl {
     /// Whether the operation is allowed or denied.
     pub permission: Permission,
 }
+
+impl Acl {
+    /// A value that sorts before all ACLs whose pattern has this type and name, or equals the first.
+    pub(super) fn first_of(resource_type: ResourceType, name: &str) -> Acl {
+        Acl {
+            resource_type,
+            resource_name: name.to_owned(),
+            pattern_type: PatternType::Literal,
+            principal: String::new(),
+            host: String::new(),
+            operation: Operation::All,
+            permission: Permission::Deny,
+        }
+    }
+}

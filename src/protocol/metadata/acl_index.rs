@@ -2,15 +2,17 @@
 //!
 //! Invariants:
 //! * the results equal those of Kafka's `StandardAuthorizerData`, which checks one ACL after the other. The tests compare both;
-//! * the cost of a lookup does not depend on the number of resources and users with ACLs.
+//! * the cost of a lookup, and that of a change to a clone, hardly depend on the number of resources and users with ACLs.
 //!
 //! A lookup returns all operations at once, as a bit field, because some requests need several.
 
 use super::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use super::address_range::AddressRange;
-use std::collections::HashMap;
+use imbl::shared_ptr::DefaultSharedPtr;
+use imbl::{GenericHashMap, OrdMap};
 use std::hash::{BuildHasherDefault, Hasher};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 const WILDCARD: &str = "*";
 /// The only principal type that a client can have.
@@ -60,7 +62,7 @@ fn operations(acl: &Acl) -> Operations {
 }
 
 /// An index of ACLs.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct AclIndex {
     /// The patterns by the code of their resource type.
     patterns: [Patterns; 8],
@@ -81,21 +83,18 @@ impl Client<'_> {
 }
 
 impl AclIndex {
-    /// Creates an index of these ACLs.
-    pub(super) fn new<'a>(acls: impl IntoIterator<Item = &'a Acl>) -> AclIndex {
-        let mut index = AclIndex::default();
-        for acl in acls {
-            let grants = index.patterns[acl.resource_type as usize].grants(acl.pattern_type, &acl.resource_name);
-            if let Some((user, grant)) = grant(acl) {
-                let of = if user == WILDCARD {
-                    &mut grants.everyone
-                } else {
-                    entry(&mut grants.by_user, hash_of(user.as_bytes()), user)
-                };
-                of.push(grant);
-            }
-        }
-        index
+    /// Adds an ACL that the index lacks.
+    pub(super) fn insert(&mut self, acl: &Acl) {
+        let patterns = &mut self.patterns[acl.resource_type as usize];
+        patterns.change(acl, Grants::insert);
+        patterns.count_prefix(acl, 1);
+    }
+
+    /// Removes an ACL that the index has.
+    pub(super) fn remove(&mut self, acl: &Acl) {
+        let patterns = &mut self.patterns[acl.resource_type as usize];
+        patterns.change(acl, Grants::remove);
+        patterns.count_prefix(acl, -1);
     }
 
     /// The operations that the ACLs allow this user, from this address, on a resource.
@@ -119,8 +118,9 @@ impl AclIndex {
             return !is_denied(everywhere);
         }
         let is_free = |name: &str| !patterns.prefixes_of(name).any(|grants| is_denied(decision(grants)));
-        let allowed = |names: &Names<Grants>| {
-            names.values().flatten().any(|(name, grants)| decision(grants).allows(Operation::Write) && is_free(name))
+        let allowed = |names: &Names| {
+            let mut all = names.values().flat_map(|alike| alike.iter());
+            all.any(|(name, grants)| decision(grants).allows(Operation::Write) && is_free(name))
         };
         allowed(&patterns.literal) || allowed(&patterns.prefixed)
     }
@@ -129,8 +129,9 @@ impl AclIndex {
 impl AclDecision {
     fn add(&mut self, grants: &Grants, client: Client<'_>) {
         self.is_protected = true;
-        let by_user = find(&grants.by_user, client.hash, client.name.as_bytes());
-        for grant in grants.everyone.iter().chain(by_user.into_iter().flatten()) {
+        let alike = grants.by_user.get(&client.hash).into_iter().flat_map(|alike| alike.iter());
+        let own = alike.filter(|(user, _)| **user == *client.name).map(|(_, grant)| grant);
+        for grant in grants.everyone.iter().chain(own) {
             if grant.host.is_none_or(|only| only.contains(client.host)) {
                 self.allowed |= grant.allowed;
                 self.denied |= grant.denied;
@@ -140,15 +141,51 @@ impl AclDecision {
 }
 
 /// The ACLs of one pattern.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Grants {
+    /// Also those that match no client, because they protect the resource too.
+    acl_count: usize,
     /// Those for `User:*`.
     everyone: Vec<Grant>,
-    /// By user.
-    by_user: Names<Vec<Grant>>,
+    /// By the hash of the user.
+    by_user: OrdMap<u64, Alike<Grant>>,
 }
 
-#[derive(Clone, Copy, Debug)]
+impl Grants {
+    fn insert(&mut self, acl: &Acl) {
+        self.acl_count += 1;
+        match grant(acl) {
+            Some((WILDCARD, grant)) => self.everyone.push(grant),
+            Some((user, grant)) => {
+                Arc::make_mut(self.by_user.entry(hash_of(user.as_bytes())).or_default()).push((user.into(), grant));
+            }
+            None => {}
+        }
+    }
+
+    fn remove(&mut self, acl: &Acl) {
+        self.acl_count -= 1;
+        match grant(acl) {
+            Some((WILDCARD, grant)) => remove_first(&mut self.everyone, |known| *known == grant),
+            Some((user, grant)) => {
+                let hash = hash_of(user.as_bytes());
+                let alike = Arc::make_mut(self.by_user.entry(hash).or_default());
+                remove_first(alike, |known| (&*known.0, known.1) == (user, grant));
+                if alike.is_empty() {
+                    self.by_user.remove(&hash);
+                }
+            }
+            None => {}
+        }
+    }
+}
+
+/// Different ACLs can have the same effect, which lasts while one of them is left.
+fn remove_first<T>(items: &mut Vec<T>, is_wanted: impl Fn(&T) -> bool) {
+    items.iter().position(is_wanted).into_iter().for_each(|at| drop(items.swap_remove(at)));
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Grant {
     /// The client addresses that it applies to; `None` for all.
     host: Option<AddressRange>,
@@ -172,32 +209,60 @@ fn grant(acl: &Acl) -> Option<(&str, Grant)> {
     (kind == USER && !name.is_empty()).then_some((name, Grant { host, allowed, denied }))
 }
 
-/// Values by name. The key is the hash of the name; collisions are rare.
-type Names<T> = HashMap<u64, Vec<(Box<str>, T)>, BuildHasherDefault<IdentityHasher>>;
+/// The values of the names that have the same hash. Collisions are rare.
+type Alike<T> = Arc<Vec<(Box<str>, T)>>;
+
+/// Patterns by the hash of their name.
+type Names = GenericHashMap<u64, Alike<Grants>, BuildHasherDefault<IdentityHasher>, DefaultSharedPtr>;
 
 /// The ACLs for one resource type.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Patterns {
     /// Those for the literal name `*`.
     all: Option<Grants>,
-    literal: Names<Grants>,
-    prefixed: Names<Grants>,
-    /// The distinct lengths of the names in `prefixed`, in ascending order.
-    prefix_lengths: Vec<usize>,
+    literal: Names,
+    prefixed: Names,
+    /// The distinct lengths of the names in `prefixed`, in ascending order, each with its number of ACLs.
+    prefix_lengths: Vec<(usize, usize)>,
 }
 
 impl Patterns {
-    fn grants(&mut self, pattern_type: PatternType, name: &str) -> &mut Grants {
-        match pattern_type {
-            PatternType::Literal if name == WILDCARD => self.all.get_or_insert_default(),
-            PatternType::Literal => entry(&mut self.literal, hash_of(name.as_bytes()), name),
-            PatternType::Prefixed => {
-                if let Err(place) = self.prefix_lengths.binary_search(&name.len()) {
-                    self.prefix_lengths.insert(place, name.len());
-                }
-                entry(&mut self.prefixed, extend_hash(EMPTY_HASH, name.as_bytes()), name)
+    /// Changes the ACLs of a pattern. It exists only as long as it has one.
+    fn change(&mut self, acl: &Acl, change: fn(&mut Grants, &Acl)) {
+        let name = acl.resource_name.as_str();
+        let (names, hash) = match acl.pattern_type {
+            PatternType::Literal if name == WILDCARD => {
+                change(self.all.get_or_insert_default(), acl);
+                self.all.take_if(|grants| grants.acl_count == 0);
+                return;
             }
+            PatternType::Literal => (&mut self.literal, hash_of(name.as_bytes())),
+            PatternType::Prefixed => (&mut self.prefixed, extend_hash(EMPTY_HASH, name.as_bytes())),
+        };
+        let alike = Arc::make_mut(names.entry(hash).or_default());
+        let at = alike.iter().position(|(known, _)| **known == *name).unwrap_or_else(|| {
+            alike.reserve_exact(1);
+            alike.push((name.into(), Grants::default()));
+            alike.len() - 1
+        });
+        change(&mut alike[at].1, acl);
+        alike.retain(|(_, grants)| grants.acl_count > 0);
+        if alike.is_empty() {
+            names.remove(&hash);
         }
+    }
+
+    fn count_prefix(&mut self, acl: &Acl, change: isize) {
+        if acl.pattern_type != PatternType::Prefixed {
+            return;
+        }
+        let length = acl.resource_name.len();
+        let at = self.prefix_lengths.binary_search_by_key(&length, |(length, _)| *length).unwrap_or_else(|at| {
+            self.prefix_lengths.insert(at, (length, 0));
+            at
+        });
+        self.prefix_lengths[at].1 = self.prefix_lengths[at].1.strict_add_signed(change);
+        self.prefix_lengths.retain(|(_, count)| *count > 0);
     }
 
     /// Calls `found` with the ACLs of each pattern that matches `name`.
@@ -223,7 +288,7 @@ impl Patterns {
 struct Prefixes<'a> {
     patterns: &'a Patterns,
     name: &'a [u8],
-    lengths: &'a [usize],
+    lengths: &'a [(usize, usize)],
     /// The hash of the first `hashed` bytes of the name.
     hash: u64,
     hashed: usize,
@@ -233,7 +298,7 @@ impl<'a> Iterator for Prefixes<'a> {
     type Item = &'a Grants;
 
     fn next(&mut self) -> Option<&'a Grants> {
-        while let Some((length, later)) = self.lengths.split_first() {
+        while let Some(((length, _), later)) = self.lengths.split_first() {
             let beginning = self.name.get(..*length)?;
             self.hash = extend_hash(self.hash, &beginning[self.hashed..]);
             (self.hashed, self.lengths) = (*length, later);
@@ -245,18 +310,8 @@ impl<'a> Iterator for Prefixes<'a> {
     }
 }
 
-fn find<'a, T>(names: &'a Names<T>, hash: u64, name: &[u8]) -> Option<&'a T> {
+fn find<'a>(names: &'a Names, hash: u64, name: &[u8]) -> Option<&'a Grants> {
     names.get(&hash)?.iter().find(|(known, _)| known.as_bytes() == name).map(|(_, found)| found)
-}
-
-/// The value for a name, which is created if it does not exist.
-fn entry<'a, T: Default>(names: &'a mut Names<T>, hash: u64, name: &str) -> &'a mut T {
-    let alike = names.entry(hash).or_default();
-    let place = alike.iter().position(|(known, _)| **known == *name).unwrap_or_else(|| {
-        alike.push((name.into(), T::default()));
-        alike.len() - 1
-    });
-    &mut alike[place].1
 }
 
 const EMPTY_HASH: u64 = 0xcbf2_9ce4_8422_2325;

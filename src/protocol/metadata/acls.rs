@@ -1,32 +1,40 @@
-//! The collection of all ACLs, with an index that is created at the first lookup.
+//! The collection of all ACLs, with their index. A clone shares what has not changed.
 
-use super::acl::Acl;
+use super::acl::{Acl, ResourceType};
 use super::acl_index::AclIndex;
-use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use imbl::OrdMap;
+use std::sync::Arc;
 use uuid::Uuid;
 
 /// All ACLs of a cluster, sorted. Those of the same resource pattern are adjacent. The controllers create each ACL only once.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Acls {
-    ids: BTreeMap<Arc<Acl>, Uuid>,
-    by_id: BTreeMap<Uuid, Arc<Acl>>,
-    index: OnceLock<AclIndex>,
+    ids: OrdMap<Arc<Acl>, Uuid>,
+    by_id: OrdMap<Uuid, Arc<Acl>>,
+    index: AclIndex,
 }
 
 impl Acls {
     pub(super) fn insert(&mut self, id: Uuid, acl: Acl) {
-        self.index.take();
         let acl = Arc::new(acl);
-        self.ids.insert(acl.clone(), id);
+        if self.ids.insert(acl.clone(), id).is_none() {
+            self.index.insert(&acl);
+        }
         self.by_id.insert(id, acl);
     }
 
     pub(super) fn remove(&mut self, id: Uuid) {
-        self.index.take();
-        if let Some(acl) = self.by_id.remove(&id) {
-            self.ids.remove(&acl);
+        if let Some(acl) = self.by_id.remove(&id)
+            && self.ids.remove(&acl).is_some()
+        {
+            self.index.remove(&acl);
         }
+    }
+
+    /// The ACLs whose pattern has exactly this type and name.
+    pub fn of_resource<'a>(&'a self, kind: ResourceType, name: &'a str) -> impl Iterator<Item = &'a Arc<Acl>> {
+        let later = self.ids.range(Arc::new(Acl::first_of(kind, name))..).map(|(acl, _)| acl);
+        later.take_while(move |acl| acl.resource_type == kind && acl.resource_name == name)
     }
 
     /// All ACLs.
@@ -56,14 +64,7 @@ impl Acls {
 
     /// The index of the ACLs.
     pub fn index(&self) -> &AclIndex {
-        self.index.get_or_init(|| AclIndex::new(self.iter().map(|acl| &**acl)))
-    }
-}
-
-/// A clone is about to be changed, so that it has no index yet.
-impl Clone for Acls {
-    fn clone(&self) -> Acls {
-        Acls { ids: self.ids.clone(), by_id: self.by_id.clone(), index: OnceLock::new() }
+        &self.index
     }
 }
 

@@ -5,8 +5,7 @@
 //! * topic names and ids map to each other one to one, and no two topics have the same collision key;
 //! * the partitions of a topic are numbered from 0 without gaps.
 //!
-//! Cloning increments a few reference counts. The first change of a topic after that copies the maps of names, with one `Arc` per topic but
-//! no partitions. With 10,000 topics this takes some tenths of a millisecond, which is acceptable for metadata.
+//! Cloning increments a few reference counts. Topics and ACLs are in persistent maps, so a change of one copies only a few of the others.
 
 mod apply;
 mod partition;
@@ -18,12 +17,14 @@ use super::model::{Broker, Topic};
 use super::quota::{QuotaEntity, Quotas};
 use super::records::{DelegationTokenRecord, MetadataRecord, RegisterControllerRecord};
 use super::scram::{ScramCredential, ScramMechanism};
+use super::topics::{TopicNames, Topics};
 use crate::config::{Mirrored, Tiering};
 use crate::types::{
     BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, ProducerId, TimestampMs, TopicId,
     TopicName,
 };
 pub use apply::Effect;
+use imbl::OrdMap;
 pub use records::topic_records;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -61,10 +62,10 @@ pub struct ClusterImage {
     pub acls: Arc<Acls>,
     /// The delegation tokens by id. Klamm does not support them, but keeps them for the other nodes of a cluster.
     pub delegation_tokens: Arc<BTreeMap<String, DelegationTokenRecord>>,
-    topics: Arc<BTreeMap<TopicName, Arc<Topic>>>,
-    names: Arc<BTreeMap<TopicId, TopicName>>,
+    topics: Topics,
+    names: Arc<TopicNames>,
     /// The topics by collision key, if their names contain a `.` or `_`. Other names cannot collide.
-    collisions: Arc<BTreeMap<String, TopicName>>,
+    collisions: OrdMap<String, TopicName>,
 }
 
 /// A record that contradicts the image, because of a bug or because it belongs to another log.
@@ -108,9 +109,9 @@ impl ClusterImage {
             scram_users: Arc::default(),
             acls: Arc::default(),
             delegation_tokens: Arc::default(),
-            topics: Arc::default(),
+            topics: Topics::default(),
             names: Arc::default(),
-            collisions: Arc::default(),
+            collisions: OrdMap::new(),
         }
     }
 
@@ -154,16 +155,16 @@ impl ClusterImage {
 
     /// The topic with this name.
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
-        self.topics.get(name)
+        self.topics.0.get(name)
     }
 
     /// The topic with this id.
     pub fn topic_by_id(&self, id: TopicId) -> Option<&Arc<Topic>> {
-        self.topics.get(self.names.get(&id)?)
+        self.topics.0.get(self.names.get(&id)?)
     }
 
     /// The names of all topics by id. The map is the same one until a topic is created or deleted.
-    pub fn names(&self) -> &Arc<BTreeMap<TopicId, TopicName>> {
+    pub fn names(&self) -> &Arc<TopicNames> {
         &self.names
     }
 
@@ -212,7 +213,12 @@ impl ClusterImage {
 
     /// All topics, sorted by name.
     pub fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<Topic>> + DoubleEndedIterator + Clone {
-        self.topics.values()
+        self.topics.0.iter().map(|(_, topic)| topic)
+    }
+
+    /// All topics, as a value that can be compared quickly with that of another image.
+    pub fn topic_map(&self) -> &Topics {
+        &self.topics
     }
 
     /// Whether this broker leads a partition. Reads all of them if not.

@@ -32,6 +32,7 @@ mod restore_note;
 mod scram;
 mod snapshot;
 mod timeline;
+mod topics;
 
 #[cfg(test)]
 mod tests;
@@ -60,3 +61,4 @@ pub use replay::{Replay, ReplayError};
 pub use scram::{ScramCredential, ScramMechanism};
 pub use snapshot::{SnapshotWriter, control_batch};
 pub use timeline::{Change, ChangedSettings, Event, PartitionCounts, Timeline};
+pub use topics::{TopicChanges, TopicNames, Topics};

@@ -35,9 +35,8 @@ impl Deletions {
     pub(super) fn pending(&self, cx: &Context) -> BTreeSet<TopicId> {
         let (seen, ids) = &mut *self.state.lock();
         let before = std::mem::replace(seen, cx.local.membership.image());
-        if !Arc::ptr_eq(before.names(), seen.names()) {
-            ids.extend(before.names().keys().filter(|id| !seen.names().contains_key(id)));
-        }
+        let deleted = seen.topic_map().changes_since(before.topic_map()).deleted;
+        ids.extend(deleted.into_iter().map(|topic| topic.id).filter(|id| seen.topic_by_id(*id).is_none()));
         ids.clone()
     }
 

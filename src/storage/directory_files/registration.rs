@@ -70,6 +70,11 @@ impl RegistrationFile {
         RegistrationFile { disk, directory, incarnation, listed: None }
     }
 
+    /// Whether this process has written the file, and has not removed it since.
+    pub fn is_saved(&self) -> bool {
+        self.listed.is_some()
+    }
+
     /// Whether the file lists this topic.
     pub fn lists(&self, topic: TopicId) -> bool {
         self.listed.as_ref().is_some_and(|listed| listed.contains(&topic))

@@ -17,11 +17,19 @@ pub enum ConsumerGroupCompletion {
     Downgrade(StoredGroup),
 }
 
+/// Which of the group's regular expressions were resolved for a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resolved {
+    None,
+    Some,
+    All,
+}
+
 /// A request that renews the session of a member, once its records are applied.
 #[derive(Debug)]
 pub enum SessionRenewal {
     /// The member stays in the group.
-    Heartbeat { member: MemberId, delivery: Delivery, waits: u8 },
+    Heartbeat { member: MemberId, delivery: Delivery, waits: u8, resolved: Resolved },
     /// A static member has left and will return.
     TemporaryLeave { member: MemberId },
 }

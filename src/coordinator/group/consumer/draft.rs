@@ -2,14 +2,14 @@
 //!
 //! Source: `TargetAssignmentBuilder`, `ModernGroup.computeSubscribedTopicNames`.
 
-use super::ConsumerGroup;
 use super::assignor::{Assignor, Subscriber};
 use super::message::ConsumerGroupContext;
 use super::record::{ConsumerGroupRecord, ResolvedExpression, SubscribedTopics, Subscription};
+use super::{Consumer, ConsumerGroup};
 use crate::group::modern::{Partitions, TargetMetadata};
 use crate::metadata::ClusterImage;
 use crate::types::{MemberEpoch, MemberId, TopicId};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 /// A member that is new or has changed.
@@ -36,9 +36,9 @@ impl<'a> Draft<'a> {
         self.changed.is_none_or(|changed| changed.id != id) && !self.removed.contains(id)
     }
 
-    /// The distinct subscriptions of all members.
-    fn subscribed(&self) -> Vec<&'a SubscribedTopics> {
-        let mut removed: HashMap<&SubscribedTopics, usize> = HashMap::new();
+    /// The subscriptions that only the changed and removed members have had.
+    fn dropped(&self) -> BTreeSet<&'a SubscribedTopics> {
+        let mut removed: BTreeMap<&SubscribedTopics, usize> = BTreeMap::new();
         let changed = self.changed.map(|changed| changed.id);
         for id in self.removed.iter().chain(changed) {
             let subscription = self.group.members.get(id).and_then(|member| member.subscription.as_ref());
@@ -46,11 +46,20 @@ impl<'a> Draft<'a> {
                 *removed.entry(&subscription.subscribed).or_default() += 1;
             }
         }
-        let is_left = |(subscribed, count): &(&SubscribedTopics, &usize)| {
-            removed.get(subscribed).is_none_or(|removed| removed < count)
-        };
-        let left = self.group.variant.subscribed.iter().filter(is_left).map(|(subscribed, _)| subscribed);
+        removed.retain(|subscribed, removed| self.group.variant.subscribed.get(subscribed) <= Some(removed));
+        removed.into_keys().collect()
+    }
+
+    /// The distinct subscriptions of all members.
+    fn subscribed(&self) -> Vec<&'a SubscribedTopics> {
+        let dropped = self.dropped();
+        let left = self.group.variant.subscribed.keys().filter(|subscribed| !dropped.contains(subscribed));
         left.chain(self.changed.map(|changed| &changed.subscription.subscribed)).collect()
+    }
+
+    /// The regular expressions of all members.
+    fn expressions(&self) -> HashSet<&'a Arc<str>> {
+        self.subscribed().into_iter().filter_map(|subscribed| subscribed.expression.as_ref()).collect()
     }
 
     /// The names of the topics that match a regular expression.
@@ -73,8 +82,26 @@ impl<'a> Draft<'a> {
     }
 
     /// The existing topics of all subscriptions, with their numbers of partitions.
+    ///
+    /// It starts from the group's counts, so that a topic costs the same however many subscriptions have it.
     pub(super) fn topics(&self, image: &ClusterImage) -> BTreeMap<TopicId, i32> {
-        self.subscribed().into_iter().flat_map(|subscribed| self.subscribed_topics(subscribed, image)).collect()
+        let Consumer { topics, expressions, matched, .. } = &self.group.variant;
+        let named = remaining(topics, self.dropped().into_iter().map(|subscribed| &*subscribed.topics));
+        let newly_named = self.changed.into_iter().flat_map(|changed| changed.subscription.subscribed.topics.iter());
+        let used = self.expressions();
+        let resolved = HashSet::<_>::from_iter(self.resolved.iter().map(|(expression, _)| expression));
+        let outdated = expressions.iter().filter(|(known, _)| !used.contains(known) || resolved.contains(known));
+        let matched = remaining(matched, outdated.map(|(_, resolved)| &resolved.topics));
+        let newly_matched = self.resolved.iter().filter(|(expression, _)| used.contains(expression));
+        let names = named.chain(newly_named).chain(matched).chain(newly_matched.flat_map(|(_, new)| &new.topics));
+        let found = names.filter_map(|name| image.topic(name));
+        let found = BTreeMap::from_iter(found.map(|topic| (topic.id, topic.partition_count())));
+        #[cfg(test)]
+        assert_eq!(
+            found,
+            BTreeMap::from_iter(self.subscribed().into_iter().flat_map(|one| self.subscribed_topics(one, image)))
+        );
+        found
     }
 
     /// Tombstones for the regular expressions that members no longer use.
@@ -83,8 +110,7 @@ impl<'a> Draft<'a> {
         if expressions.is_empty() {
             return Vec::new();
         }
-        let used: BTreeSet<&Arc<str>> =
-            self.subscribed().into_iter().filter_map(|subscribed| subscribed.expression.as_ref()).collect();
+        let used = self.expressions();
         let unused = expressions.keys().filter(|expression| !used.contains(expression));
         unused.map(|expression| ConsumerGroupRecord::Expression(expression.clone(), None)).collect()
     }
@@ -152,4 +178,17 @@ impl<'a> Draft<'a> {
         records.push(ConsumerGroupRecord::TargetEpoch(Some(TargetMetadata { epoch, made_at: cx.now.time })));
         (records, own)
     }
+}
+
+/// The counted topics that are left without these sets.
+fn remaining<'a>(
+    counts: &'a HashMap<Arc<str>, usize>,
+    removed: impl Iterator<Item = &'a BTreeSet<Arc<str>>>,
+) -> impl Iterator<Item = &'a Arc<str>> {
+    let mut removals = HashMap::<_, usize>::new();
+    removed.flatten().for_each(|topic| *removals.entry(topic).or_default() += 1);
+    counts
+        .iter()
+        .filter(move |(topic, count)| removals.get(topic).is_none_or(|removals| removals < count))
+        .map(|(topic, _)| topic)
 }

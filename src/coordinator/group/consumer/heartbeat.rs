@@ -6,7 +6,7 @@
 //! Source: `GroupMetadataManager.consumerGroupHeartbeat`.
 
 use super::assignment::{CurrentAssignment, MemberState, Reconciliation};
-use super::completion::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRenewal};
+use super::completion::{ConsumerGroupCompletion, ConsumerGroupResult, Resolved, SessionRenewal};
 use super::delivery::{Delivery, DeliveryEvent, MemberReport};
 use super::draft::{Changed, Draft};
 use super::member::ConsumerMember;
@@ -220,8 +220,19 @@ impl ConsumerGroup {
             debug!(group = %self.id, member = %from.id, member_epoch = %next.epoch, state = ?next.state, "updated member assignment");
             records.push(ConsumerGroupRecord::Current(from.id.clone(), Some(next.into_owned())));
         }
-        let renewal = SessionRenewal::Heartbeat { member: from.id, delivery, waits };
+        let renewal = SessionRenewal::Heartbeat { member: from.id, delivery, waits, resolved: self.resolved(cx) };
         Ok(CoordinatorResult { records, reply, completion: ConsumerGroupCompletion::Renewal(renewal) })
+    }
+
+    fn resolved(&self, cx: &ConsumerGroupContext<'_>) -> Resolved {
+        let known = cx.resolved.iter().filter(|(expression, _)| self.variant.expressions.contains_key(expression));
+        if cx.resolved.is_empty() {
+            Resolved::None
+        } else if known.count() == self.variant.expressions.len() {
+            Resolved::All
+        } else {
+            Resolved::Some
+        }
     }
 
     /// The subscription after a request.

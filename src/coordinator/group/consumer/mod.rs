@@ -38,14 +38,15 @@ pub use convert::upgrade;
 pub use message::ConsumerGroupContext;
 
 use super::modern::{ModernGroup, Variant};
-use crate::metadata::ClusterImage;
-use crate::types::{MemberEpoch, MemberId, Offset, PartitionIndex, TopicId, TopicName};
+use crate::metadata::{Acls, ClusterImage, TopicNames};
+use crate::types::{MemberEpoch, MemberId, Offset, PartitionIndex, TopicId};
 use assignment::CurrentAssignment;
+use completion::Resolved;
 use delivery::{DeliveryEvent, Receipt};
 use member::ConsumerMember;
 use record::{ConsumerGroupRecord, ResolvedExpression, SubscribedTopics, Subscription};
-use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{Arc, Weak};
 use tokio::time::Instant;
 
 pub type ConsumerGroup = ModernGroup<Consumer>;
@@ -62,12 +63,14 @@ pub struct Consumer {
     /// For each topic, the number of subscriptions in `subscribed` that name it.
     topics: HashMap<Arc<str>, usize>,
     expressions: BTreeMap<Arc<str>, ResolvedExpression>,
+    /// For each topic, the number of `expressions` that match it.
+    matched: HashMap<Arc<str>, usize>,
     /// Whether the log has the record in which Kafka 4.0 stored the group's topics.
     has_topics_record: bool,
     /// The metadata offset at which `topics_hash` was last checked.
     seen_metadata: Option<Offset>,
-    /// The topic names with which `expressions` were resolved.
-    seen_names: Option<Arc<BTreeMap<TopicId, TopicName>>>,
+    /// The topic names and the ACLs with which all `expressions` were resolved.
+    resolved_with: Option<(Weak<TopicNames>, Weak<Acls>)>,
 }
 
 impl Variant for Consumer {
@@ -82,12 +85,7 @@ impl ConsumerGroup {
             ConsumerGroupRecord::Group(metadata) => self.apply_metadata(metadata),
             ConsumerGroupRecord::Topics(exists) => self.variant.has_topics_record = exists,
             ConsumerGroupRecord::TargetEpoch(target) => self.apply_target(target),
-            ConsumerGroupRecord::Expression(expression, Some(resolved)) => {
-                self.variant.expressions.insert(expression, resolved);
-            }
-            ConsumerGroupRecord::Expression(expression, None) => {
-                self.variant.expressions.remove(&expression);
-            }
+            ConsumerGroupRecord::Expression(expression, resolved) => self.variant.put_expression(expression, resolved),
             ConsumerGroupRecord::Member(id, Some(subscription)) => self.put_subscription(id, subscription, now),
             ConsumerGroupRecord::Member(id, None) => self.remove(&id),
             ConsumerGroupRecord::Target(id, Some(target)) => self.member_or_insert(id, now).target = Some(target),
@@ -159,14 +157,12 @@ impl ConsumerGroup {
 
     /// Whether members subscribe to a topic, by name or by a regular expression.
     pub(super) fn subscribes_to(&self, topic: &str) -> bool {
-        self.variant.topics.contains_key(topic)
-            || self.variant.expressions.values().any(|resolved| resolved.topics.contains(topic))
+        self.variant.topics.contains_key(topic) || self.variant.matched.contains_key(topic)
     }
 
     /// The topics that members subscribe to. One may be repeated.
     pub(super) fn topics_of_members(&self) -> impl Iterator<Item = &str> {
-        let matched = self.variant.expressions.values().flat_map(|resolved| &resolved.topics);
-        self.variant.topics.keys().chain(matched).map(|topic| &**topic)
+        self.variant.topics.keys().chain(self.variant.matched.keys()).map(|topic| &**topic)
     }
 
     /// Tombstones for all records of a group without members.
@@ -188,13 +184,13 @@ impl ConsumerGroup {
     /// Completes a member's request after its records have been applied.
     pub fn complete(&mut self, renewal: SessionRenewal, cx: &ConsumerGroupContext<'_>) {
         match renewal {
-            SessionRenewal::Heartbeat { member, delivery, waits } => {
+            SessionRenewal::Heartbeat { member, delivery, waits, resolved } => {
                 if let Some(member) = self.members.get_mut(&member) {
                     member.delivery = delivery;
                     member.waits = waits;
                 }
                 self.renew_session(&member, cx);
-                self.follow_metadata(cx);
+                self.follow_metadata(resolved, cx.image);
             }
             SessionRenewal::TemporaryLeave { member } => {
                 if let Some(member) = self.members.get_mut(&member) {
@@ -222,18 +218,28 @@ impl ConsumerGroup {
     }
 
     /// Records that an operation has compared the group's topics with the metadata. Later ones skip that until the metadata changes.
-    fn follow_metadata(&mut self, cx: &ConsumerGroupContext<'_>) {
-        self.variant.seen_metadata = self.variant.seen_metadata.max(Some(cx.image.position.offset));
-        let is_resolved = |expression| cx.resolved.iter().any(|(resolved, _)| resolved == expression);
-        if !self.variant.expressions.is_empty() && self.variant.expressions.keys().all(is_resolved) {
-            self.variant.seen_names = Some(cx.image.names().clone());
+    fn follow_metadata(&mut self, resolved: Resolved, image: &ClusterImage) {
+        self.variant.seen_metadata = self.variant.seen_metadata.max(Some(image.position.offset));
+        match resolved {
+            Resolved::All => {
+                self.variant.resolved_with = Some((Arc::downgrade(image.names()), Arc::downgrade(&image.acls)));
+            }
+            // Another request has resolved the others meanwhile, with other metadata.
+            Resolved::Some if !self.was_resolved_with(image) => self.variant.resolved_with = None,
+            Resolved::Some | Resolved::None => {}
         }
+    }
+
+    fn was_resolved_with(&self, image: &ClusterImage) -> bool {
+        self.variant.resolved_with.as_ref().is_some_and(|(names, acls)| {
+            names.as_ptr() == Arc::as_ptr(image.names()) && acls.as_ptr() == Arc::as_ptr(&image.acls)
+        })
     }
 
     /// The regular expressions to resolve before a heartbeat. `new` is the one in that heartbeat.
     pub(super) fn unresolved(&self, new: Option<&Arc<str>>, image: &ClusterImage) -> Vec<Arc<str>> {
         let new = new.filter(|new| !new.is_empty());
-        let is_up_to_date = self.variant.seen_names.as_ref().is_some_and(|seen| Arc::ptr_eq(seen, image.names()));
+        let is_up_to_date = self.was_resolved_with(image);
         let known = self.variant.expressions.keys().filter(|known| !is_up_to_date && Some(*known) != new);
         let new = new.filter(|new| !is_up_to_date || !self.variant.expressions.contains_key(*new));
         known.chain(new).cloned().collect()
@@ -247,7 +253,7 @@ impl Consumer {
             return;
         }
         self.subscribed.insert(subscribed.clone(), 1);
-        subscribed.topics.iter().for_each(|topic| *self.topics.entry(topic.clone()).or_default() += 1);
+        count_in(&mut self.topics, &subscribed.topics);
     }
 
     fn remove_subscriber(&mut self, subscribed: &SubscribedTopics) {
@@ -257,12 +263,30 @@ impl Consumer {
             return;
         }
         self.subscribed.remove(subscribed);
-        for topic in subscribed.topics.iter() {
-            if let Some(count) = self.topics.get_mut(topic) {
-                *count -= 1;
-                if *count == 0 {
-                    self.topics.remove(topic);
-                }
+        count_out(&mut self.topics, &subscribed.topics);
+    }
+
+    fn put_expression(&mut self, expression: Arc<str>, resolved: Option<ResolvedExpression>) {
+        if let Some(before) = self.expressions.remove(&expression) {
+            count_out(&mut self.matched, &before.topics);
+        }
+        if let Some(resolved) = resolved {
+            count_in(&mut self.matched, &resolved.topics);
+            self.expressions.insert(expression, resolved);
+        }
+    }
+}
+
+fn count_in(counts: &mut HashMap<Arc<str>, usize>, topics: &BTreeSet<Arc<str>>) {
+    topics.iter().for_each(|topic| *counts.entry(topic.clone()).or_default() += 1);
+}
+
+fn count_out(counts: &mut HashMap<Arc<str>, usize>, topics: &BTreeSet<Arc<str>>) {
+    for topic in topics {
+        if let Some(count) = counts.get_mut(topic) {
+            *count -= 1;
+            if *count == 0 {
+                counts.remove(topic);
             }
         }
     }

@@ -13,6 +13,7 @@ use crate::metadata::records::{MetadataRecord, RemoveTopicRecord, TopicRecord};
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::runtime::result::CoordinatorResult;
 use crate::runtime::shard::{LogRecord, Now};
+use crate::types::TopicName;
 use crate::types::{BrokerId, ClusterId, Generation, TimestampMs};
 use std::time::Duration;
 
@@ -94,7 +95,8 @@ impl World {
             resolved: &resolved,
         };
         let result = group.heartbeat(request, &cx)?;
-        Ok(self.finish(result, &cx))
+        // The coordinator completes an operation with a context of its own.
+        Ok(self.finish(result, &ConsumerGroupContext { resolved: &[], ..cx }))
     }
 
     /// A member joins with the classic protocol.
@@ -523,6 +525,24 @@ fn new_partitions_are_assigned_after_a_static_member_left_temporarily() {
     assert_eq!(world.group.epoch, epoch);
     world.heartbeat(&beat("a", 3)).unwrap();
     assert_eq!(world.group.epoch, epoch.next());
+}
+
+#[test]
+fn expressions_are_resolved_again_only_after_a_change_of_topics_or_acls() {
+    let mut world = World::new(&[("logs", 1)]);
+    let unresolved = |world: &World| world.group.unresolved(None, &world.image).len();
+    for (member, expression) in [("a", "l.*"), ("b", ".*s")] {
+        world.heartbeat(&HeartbeatRequest { expression: Some(expression.into()), ..join(member, &[]) }).unwrap();
+        assert_eq!(unresolved(&world), 0);
+    }
+    let changes: [fn(&mut World); 2] = [|world| world.put_topic("more", 1), |world| world.image.acls = Arc::default()];
+    for change in changes {
+        change(&mut world);
+        assert_eq!(unresolved(&world), 2);
+        let epoch = world.group.members["a"].current.epoch;
+        world.heartbeat(&beat("a", epoch.0)).unwrap();
+        assert_eq!(unresolved(&world), 0);
+    }
 }
 
 #[test]

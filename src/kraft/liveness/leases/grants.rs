@@ -154,11 +154,8 @@ impl Holder {
 /// The brokers that may have lost a partition between two images. After several elections in one partition, that can be any broker.
 fn losers(before: &ClusterImage, after: &ClusterImage) -> BTreeSet<BrokerId> {
     let mut losers = BTreeSet::new();
-    for topic in after.topics() {
+    for topic in after.topic_map().changes_since(before.topic_map()).changed {
         let known = before.topic_by_id(topic.id);
-        if known.is_some_and(|known| Arc::ptr_eq(known, topic)) {
-            continue;
-        }
         for (index, new) in topic.partitions.iter().enumerate() {
             let old = known.and_then(|known| known.partitions.get(index));
             debug_assert!(

@@ -22,7 +22,13 @@ fn acl(text: &str) -> Acl {
 }
 
 fn rules(texts: &[&str]) -> AclIndex {
-    AclIndex::new(&texts.iter().map(|text| acl(text)).collect::<Vec<_>>())
+    index_of(&texts.iter().map(|text| acl(text)).collect::<Vec<_>>())
+}
+
+fn index_of(acls: &[Acl]) -> AclIndex {
+    let mut index = AclIndex::default();
+    acls.iter().for_each(|acl| index.insert(acl));
+    index
 }
 
 fn may(rules: &AclIndex, user: &str, operation: Operation, topic: &str) -> bool {
@@ -127,8 +133,12 @@ fn any_acl() -> impl Strategy<Value = Acl> {
 
 proptest! {
     #[test]
-    fn the_index_agrees_with_a_check_of_one_acl_after_the_other(acls in prop::collection::vec(any_acl(), 0..12)) {
-        let rules = AclIndex::new(&acls);
+    fn the_index_agrees_with_a_check_of_one_acl_after_the_other(
+        acls in prop::collection::vec(any_acl(), 0..12),
+        deleted in prop::collection::vec(any_acl(), 0..12),
+    ) {
+        let mut rules = index_of(&[&deleted[..], &acls].concat());
+        deleted.iter().for_each(|acl| rules.remove(acl));
         for (user, host) in ["u", "v", "w"].into_iter().flat_map(|user| HOSTS.map(|host| (user, host))) {
             let address: IpAddr = host.parse().unwrap();
             let (principal, host) = (format!("User:{user}"), to_java_string(address));

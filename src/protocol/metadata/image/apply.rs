@@ -168,32 +168,32 @@ impl ClusterImage {
 
     fn insert_topic(&mut self, topic: Topic) -> Result<(), Inconsistent> {
         let (name, id) = (topic.name.clone(), topic.id);
-        if self.topics.contains_key(&name) || self.names.contains_key(&id) {
+        if self.topics.0.contains_key(&name) || self.names.contains_key(&id) {
             return Err(Inconsistent::TopicExists(name));
         }
         if let Some(existing) = self.colliding_topic(&name) {
             return Err(Inconsistent::TopicCollides(name, existing.clone()));
         }
         if may_collide(&name) {
-            Arc::make_mut(&mut self.collisions).insert(name.collision_key(), name.clone());
+            self.collisions.insert(name.collision_key(), name.clone());
         }
         Arc::make_mut(&mut self.names).insert(id, name.clone());
-        Arc::make_mut(&mut self.topics).insert(name, Arc::new(topic));
+        self.topics.0.insert(name, Arc::new(topic));
         Ok(())
     }
 
     fn remove_topic(&mut self, id: TopicId) -> Result<(), Inconsistent> {
         let name = Arc::make_mut(&mut self.names).remove(&id).ok_or(Inconsistent::UnknownTopic(id))?;
         if may_collide(&name) {
-            Arc::make_mut(&mut self.collisions).remove(&name.collision_key());
+            self.collisions.remove(&name.collision_key());
         }
-        Arc::make_mut(&mut self.topics).remove(&name);
+        self.topics.0.remove(&name);
         Ok(())
     }
 
     fn topic_mut(&mut self, id: TopicId) -> Result<&mut Topic, Inconsistent> {
         let name = self.names.get(&id).ok_or(Inconsistent::UnknownTopic(id))?;
-        let topic = Arc::make_mut(&mut self.topics).get_mut(name).ok_or(Inconsistent::UnknownTopic(id))?;
+        let topic = self.topics.0.get_mut(name).ok_or(Inconsistent::UnknownTopic(id))?;
         Ok(Arc::make_mut(topic))
     }
 

@@ -16,7 +16,7 @@ use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TimestampMs, TopicId};
 impl ClusterImage {
     /// The records that build this image, with their times. The time of a topic is that of its creation; the others have none.
     pub fn records(&self) -> impl Iterator<Item = (Option<TimestampMs>, MetadataRecord)> + '_ {
-        let topics = self.topics.values().flat_map(|topic| {
+        let topics = self.topics().flat_map(|topic| {
             let time = topic.created_at;
             topic_records(topic).map(move |record| (Some(time), record))
         });
