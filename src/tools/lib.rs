@@ -25,6 +25,7 @@ pub mod health;
 mod latest;
 pub mod losses;
 pub mod primitive;
+pub mod record_json;
 #[cfg(feature = "schemas")]
 pub mod redrive;
 pub mod reset;

@@ -27,6 +27,7 @@ mod dating;
 mod encoder;
 mod framing;
 mod header;
+mod kept;
 pub mod legacy;
 mod malformed;
 mod marker;
@@ -48,6 +49,7 @@ pub use dating::is_long_before;
 #[cfg(debug_assertions)]
 pub use dating::with_max_timestamp;
 pub use header::{Attributes, BatchInfo, HEADER_BYTES, corrected, stamp};
+pub use kept::KeptRecords;
 pub use malformed::Malformed;
 pub use marker::{EndMarker, TransactionEnd};
 pub use partitioner::{Partitioner, partition_of};

@@ -149,8 +149,8 @@ fn header<'a>(cursor: &mut Cursor<'a>) -> Option<(&'a [u8], Option<&'a [u8]>)> {
 /// The headers of a record: pairs of a key and a value or null. Clients read keys as UTF-8, but a broker does not check them.
 #[derive(Clone, Copy, Debug)]
 pub struct Headers<'a> {
-    rest: &'a [u8],
-    count: u32,
+    pub(super) rest: &'a [u8],
+    pub(super) count: u32,
 }
 
 impl<'a> Headers<'a> {

@@ -9,9 +9,12 @@ use crate::tools::schema::{Json, SchemaId, Supplement};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Map, Value};
+use std::borrow::Cow;
 
 /// The position of the original record, which does not apply to the new one.
 const IGNORED: [&str; 5] = ["topic", "partition", "offset", "tstype", "broker"];
+/// The usual names, which need no allocation.
+const USUAL: [&str; 5] = ["key", "payload", "value", "headers", "ts"];
 
 /// A header's name and optional value.
 type Header = (String, Option<Vec<u8>>);
@@ -42,26 +45,15 @@ impl JsonRecord {
     /// # Errors
     /// The object is invalid. The message explains how to correct it.
     pub fn parse(line: &[u8]) -> Result<JsonRecord, String> {
-        let mut object: Map<String, Value> = match serde_json::from_slice(line) {
-            Ok(Value::Object(object)) => object,
-            Ok(_) => return Err(r#"expected an object, such as {"key": "a", "value": "b"}"#.into()),
-            Err(error) => return Err(format!("invalid JSON: {error}").replace(" at line 1 column", " at column")),
-        };
-        let decodings =
-            [take_decoding(&mut object, line, "key", "key")?, take_decoding(&mut object, line, "value", "payload")?];
-        for name in ["key", "value", "payload"] {
-            restore_text(&mut object, line, name);
-        }
-        restore_headers(&mut object, line);
-        let key = take_bytes(&mut object, &["key", "key_base64"])?.flatten();
-        let value = take_bytes(&mut object, &["value", "value_base64", "payload", "payload_base64"])?;
-        let headers = take_headers(&mut object)?;
-        let timestamp = match object.remove("ts") {
-            None | Some(Value::Null) => None,
-            Some(ts) => Some(ts.as_i64().ok_or("ts must be a timestamp in milliseconds since 1970")?),
-        };
-        if let Some(name) = object.keys().find(|name| !IGNORED.contains(&name.as_str())) {
-            return Err(match name.as_str() {
+        let mut object = Fields::parse(line)?;
+        let decodings = [object.take_decoding("key", "key")?, object.take_decoding("value", "payload")?];
+        let key = object.take_bytes(&["key", "key_base64"])?.flatten();
+        let value = object.take_bytes(&["value", "value_base64", "payload", "payload_base64"])?;
+        let headers = object.take_headers()?;
+        let timestamp = object.take("ts").map_or(Ok(None), |text| serde_json::from_slice(text.json));
+        let timestamp = timestamp.map_err(|_| "ts must be a timestamp in milliseconds since 1970")?;
+        if let Some(name) = object.texts.iter().map(|(name, _)| &**name).min() {
+            return Err(match name {
                 // kcat adds these fields to a `null` that stands for undecodable data and not for a tombstone.
                 "key_error" | "payload_error" => {
                     format!("kcat could not decode the record ({name}): run kcat without -s")
@@ -74,132 +66,155 @@ impl JsonRecord {
     }
 }
 
-/// Removes the fields that describe the schema of `part`, whose content is in the field `name`.
-fn take_decoding(
-    object: &mut Map<String, Value>,
-    line: &[u8],
-    part: &str,
-    name: &str,
-) -> Result<Option<Decoding>, String> {
-    // Most records have no such field, and building all their names would cost more than parsing the record.
-    if !object.keys().any(|field| field.strip_prefix(part).is_some_and(|rest| rest.starts_with('_'))) {
-        return Ok(None);
-    }
-    // `klamm consume` adds the type, and writes the JSON itself. A download of the console has it in a string.
-    let is_embedded = object.remove(&format!("{part}_schema_type")).is_some();
-    let [id, guid] = ["id", "guid"].map(|kind| object.remove(&format!("{part}_schema_{kind}")).unwrap_or_default());
-    let supplement = Supplement::take(object, part).map_err(|error| error.to_string())?;
-    if is_embedded && let Some(text) = Json::field_text(line, name) {
-        object.insert(name.into(), String::from_utf8_lossy(text).into());
-    }
-    let has_schema = is_embedded || !id.is_null() || !guid.is_null() || supplement != Supplement::default();
-    let id = id.as_u64().and_then(|id| u32::try_from(id).ok()).map(SchemaId);
-    Ok((has_schema && object.get(name).is_some_and(|field| !field.is_null())).then_some(Decoding { id, supplement }))
+/// The fields of a line that have not been used yet, each with its text. A `Value` would round numbers, sort names, and drop repeated ones.
+struct Fields<'a> {
+    texts: Vec<(Cow<'static, str>, Text<'a>)>,
+    /// The fields whose text is the content, even if it is a string.
+    embedded: Vec<&'static str>,
 }
 
-/// Replaces a key or value that is not a string with its text, which a `Value` would round and reorder.
-fn restore_text(object: &mut Map<String, Value>, line: &[u8], name: &str) {
-    let Some(field) = object.get_mut(name).filter(|field| !field.is_string() && !field.is_null()) else { return };
-    if let Some(exact) = Json::field_text(line, name).and_then(|text| Json::parse(text).ok()) {
-        *field = exact.to_string().into();
-    }
+/// The value of a field as it is written, and its content if it is a string.
+struct Text<'a> {
+    json: &'a [u8],
+    string: Option<String>,
 }
 
-/// Replaces headers with a list of names and texts, if they are an object or have other values. A `Value` would round their numbers, sort
-/// their names, and drop repeated ones.
-fn restore_headers(object: &mut Map<String, Value>, line: &[u8]) {
-    let is_exact = |items: &Vec<Value>| items.iter().all(|item| item.is_string() || item.is_null());
-    let Some(field) = object.get_mut("headers").filter(|field| !field.as_array().is_some_and(is_exact)) else { return };
-    let text = |value: Json| match value {
-        Json::Null => Value::Null,
-        Json::String(text) => text.into(),
-        other => other.to_string().into(),
-    };
-    let mut list: Vec<Value> = Vec::new();
-    match Json::field_text(line, "headers").and_then(|text| Json::parse(text).ok()) {
-        Some(Json::Array(items)) => {
-            // A name that is not a string stays invalid.
-            let is_valid = |at: usize, item: &Json| at % 2 == 1 || matches!(item, Json::String(_));
-            let items = items.into_iter().enumerate();
-            list.extend(items.map(|(at, item)| if is_valid(at, &item) { text(item) } else { Value::Null }));
-        }
-        Some(Json::Object(by_name)) => {
-            for (name, values) in by_name {
-                let values = if let Json::Array(values) = values { values } else { vec![values] };
-                list.extend(values.into_iter().flat_map(|value| [Value::from(name.as_str()), text(value)]));
-            }
-        }
-        _ => return,
-    }
-    *field = list.into();
-}
-
-/// Removes the headers. If some are not UTF-8, `headers_base64` has the exact bytes of all.
-fn take_headers(object: &mut Map<String, Value>) -> Result<Vec<Header>, String> {
-    let readable = object.remove("headers").map(headers).transpose()?;
-    let Some(encoded) = object.remove("headers_base64") else { return Ok(readable.unwrap_or_default()) };
-    let decode = |text: &[u8]| {
-        BASE64_STANDARD.decode(text).map_err(|error| format!("headers_base64 is not valid base64: {error}"))
-    };
-    let mut exact: Vec<Header> = Vec::new();
-    for (name, value) in headers(encoded)? {
-        let name = String::from_utf8(decode(name.as_bytes())?);
-        let name = name.map_err(|_| "the name of a header is not UTF-8: use `klamm topic copy`")?;
-        exact.push((name, value.map(|value| decode(&value)).transpose()?));
-    }
-    let lossy = |(name, value): &Header| -> Header {
-        (name.clone(), value.as_ref().map(|value| String::from_utf8_lossy(value).into_owned().into_bytes()))
-    };
-    if readable.is_some_and(|readable| !exact.iter().map(lossy).eq(readable)) {
-        return Err("headers and headers_base64 differ: remove one of them".into());
-    }
-    Ok(exact)
-}
-
-/// Removes a field that has one of these names. `Some(None)` is an explicit `null`.
-fn take_bytes(object: &mut Map<String, Value>, names: &[&str]) -> Result<Option<Option<Vec<u8>>>, String> {
-    let mut found = None;
-    for name in names {
-        let Some(field) = object.remove(*name) else { continue };
-        let bytes = match field {
-            Value::String(text) if name.ends_with("_base64") => {
-                Some(BASE64_STANDARD.decode(text).map_err(|error| format!("{name} is not valid base64: {error}"))?)
-            }
-            field if name.ends_with("_base64") && !field.is_null() => return Err(format!("{name} must be a string")),
-            field => bytes(field),
+impl<'a> Fields<'a> {
+    fn parse(line: &'a [u8]) -> Result<Fields<'a>, String> {
+        let name_of = |name: &str| {
+            let usual = USUAL.into_iter().find(|usual| *usual == name);
+            (!IGNORED.contains(&name)).then(|| usual.map_or_else(|| name.to_owned().into(), Cow::Borrowed))
         };
-        if let Some((other, _)) = found.replace((name, bytes)) {
-            return Err(format!("{other} and {name} are the same field: remove one of them"));
+        let mut texts = Vec::with_capacity(USUAL.len());
+        let add = |name: Option<_>, json, string| texts.extend(name.map(|name| (name, Text { json, string })));
+        if Json::visit_fields(line, name_of, add).is_some() {
+            return Ok(Fields { texts, embedded: Vec::new() });
         }
+        Err(match serde_json::from_slice::<Value>(line) {
+            Ok(_) => r#"expected an object, such as {"key": "a", "value": "b"}"#.into(),
+            Err(error) => invalid_json(&error),
+        })
     }
-    Ok(found.map(|(_, bytes)| bytes))
+
+    /// Of several fields with this name, the last counts.
+    fn take(&mut self, name: &str) -> Option<Text<'a>> {
+        let (_, last) = self.texts.remove(self.texts.iter().rposition(|(other, _)| other == name)?);
+        self.texts.retain(|(other, _)| other != name);
+        Some(last)
+    }
+
+    /// Removes the fields that describe the schema of `part`, whose content is in the field `name`.
+    fn take_decoding(&mut self, part: &str, name: &'static str) -> Result<Option<Decoding>, String> {
+        let is_about_schema =
+            |field: &str| field.strip_prefix(part).is_some_and(|rest| rest.starts_with('_') && rest != "_base64");
+        let mut object = Map::new();
+        for (field, text) in self.texts.iter().filter(|(field, _)| is_about_schema(field)) {
+            object.insert(field.to_string(), serde_json::from_slice(text.json).map_err(|error| invalid_json(&error))?);
+        }
+        if object.is_empty() {
+            return Ok(None);
+        }
+        // `klamm consume` adds the type, and writes the JSON itself. A download of the console has it in a string.
+        let is_embedded = object.remove(&format!("{part}_schema_type")).is_some();
+        let [id, guid] = ["id", "guid"].map(|kind| object.remove(&format!("{part}_schema_{kind}")).unwrap_or_default());
+        let supplement = Supplement::take(&mut object, part).map_err(|error| error.to_string())?;
+        self.texts.retain(|(field, _)| !is_about_schema(field) || object.contains_key(&**field));
+        self.embedded.extend(is_embedded.then_some(name));
+        let has_schema = is_embedded || !id.is_null() || !guid.is_null() || supplement != Supplement::default();
+        let id = id.as_u64().and_then(|id| u32::try_from(id).ok()).map(SchemaId);
+        let content = self.texts.iter().rfind(|(field, _)| field == name);
+        let has_content = content.is_some_and(|(_, text)| is_embedded || text.json != b"null");
+        Ok((has_schema && has_content).then_some(Decoding { id, supplement }))
+    }
+
+    /// Removes a field that has one of these names. `Some(None)` is an explicit `null`.
+    fn take_bytes(&mut self, names: &[&str]) -> Result<Option<Option<Vec<u8>>>, String> {
+        let mut found = None;
+        for name in names {
+            let Some(text) = self.take(name) else { continue };
+            let bytes = if self.embedded.contains(name) {
+                Some(text.json.to_vec())
+            } else if name.ends_with("_base64") {
+                let encoded: Option<String> =
+                    serde_json::from_slice(text.json).map_err(|_| format!("{name} must be a string"))?;
+                let decoded = encoded.map(|encoded| BASE64_STANDARD.decode(encoded)).transpose();
+                decoded.map_err(|error| format!("{name} is not valid base64: {error}"))?
+            } else {
+                bytes(text.string.map_or_else(|| parse(text.json), |string| Ok(Json::String(string)))?)
+            };
+            if let Some((other, _)) = found.replace((name, bytes)) {
+                return Err(format!("{other} and {name} are the same field: remove one of them"));
+            }
+        }
+        Ok(found.map(|(_, bytes)| bytes))
+    }
+
+    /// Removes the headers. If some are not UTF-8, `headers_base64` has the exact bytes of all.
+    fn take_headers(&mut self) -> Result<Vec<Header>, String> {
+        let readable = self.take("headers").map(|text| headers(text.json)).transpose()?;
+        let Some(encoded) = self.take("headers_base64") else { return Ok(readable.unwrap_or_default()) };
+        let decode = |text: &[u8]| {
+            BASE64_STANDARD.decode(text).map_err(|error| format!("headers_base64 is not valid base64: {error}"))
+        };
+        let mut exact: Vec<Header> = Vec::new();
+        for (name, value) in headers(encoded.json)? {
+            let name = String::from_utf8(decode(name.as_bytes())?);
+            let name = name.map_err(|_| "the name of a header is not UTF-8: use `klamm topic copy`")?;
+            exact.push((name, value.map(|value| decode(&value)).transpose()?));
+        }
+        let lossy = |(name, value): &Header| -> Header {
+            (name.clone(), value.as_ref().map(|value| String::from_utf8_lossy(value).into_owned().into_bytes()))
+        };
+        if readable.is_some_and(|readable| !exact.iter().map(lossy).eq(readable)) {
+            return Err("headers and headers_base64 differ: remove one of them".into());
+        }
+        Ok(exact)
+    }
+}
+
+fn parse(text: &[u8]) -> Result<Json, String> {
+    Json::parse(text).map_err(|error| invalid_json(&error))
+}
+
+fn invalid_json(error: &serde_json::Error) -> String {
+    format!("invalid JSON: {error}").replace(" at line 1 column", " at column")
 }
 
 /// The bytes of a string, or the JSON text of any other value.
-fn bytes(field: Value) -> Option<Vec<u8>> {
+fn bytes(field: Json) -> Option<Vec<u8>> {
     match field {
-        Value::Null => None,
-        Value::String(text) => Some(text.into_bytes()),
-        other => Some(other.to_string().into_bytes()),
+        Json::Null => None,
+        Json::String(text) => Some(text.into_bytes()),
+        other => {
+            let mut text = Vec::new();
+            other.write(&mut text);
+            Some(text)
+        }
     }
 }
 
-/// Parses headers from a list of alternating names and values.
-fn headers(field: Value) -> Result<Vec<Header>, String> {
+/// Parses headers from a list of alternating names and values, or from an object with a value or a list of them for each name.
+fn headers(text: &[u8]) -> Result<Vec<Header>, String> {
     let wrong = r#"headers must have the form ["name", "value", …]"#;
-    match field {
-        Value::Null => Ok(Vec::new()),
-        Value::Array(items) if items.len().is_multiple_of(2) => {
+    let mut headers = Vec::new();
+    match parse(text)? {
+        Json::Null => {}
+        Json::Array(items) if items.len().is_multiple_of(2) => {
             let mut items = items.into_iter();
-            let mut headers = Vec::new();
             while let (Some(name), Some(value)) = (items.next(), items.next()) {
-                let Value::String(name) = name else { return Err(wrong.into()) };
+                let Json::String(name) = name else { return Err(wrong.into()) };
                 headers.push((name, bytes(value)));
             }
-            Ok(headers)
         }
-        _ => Err(wrong.into()),
+        Json::Object(by_name) => {
+            for (name, values) in by_name {
+                let values = if let Json::Array(values) = values { values } else { vec![values] };
+                headers.extend(values.into_iter().map(|value| (name.clone(), bytes(value))));
+            }
+        }
+        Json::Array(_) | Json::Bool(_) | Json::Number(_) | Json::String(_) => return Err(wrong.into()),
     }
+    Ok(headers)
 }
 
 #[cfg(test)]

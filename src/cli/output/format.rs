@@ -2,10 +2,8 @@
 
 use crate::record::{Headers, RecordView};
 use crate::terminal;
+use crate::tools::record_json::{Content, RecordJson};
 use crate::tools::schema::{Decoded, FileContent, Supplement};
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
-use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
@@ -133,7 +131,7 @@ impl Format {
             return self.write(out, shown, null);
         }
         let mut fields: BTreeMap<String, String> =
-            to_json(shown).into_iter().map(|(name, value)| (name, value.to_string())).collect();
+            to_json(shown).to_map().into_iter().map(|(name, value)| (name, value.to_string())).collect();
         for (name, prefix, decoded) in [("key", "key", &decoded.key), ("payload", "value", &decoded.value)] {
             let Some(Decoded { tag, format, json, .. }) = decoded else { continue };
             // As text, which keeps the order of fields and the digits of numbers.
@@ -243,37 +241,10 @@ fn write_headers(out: &mut impl Write, headers: Headers<'_>, null: &str) -> io::
     Ok(())
 }
 
-/// A record as JSON. Keys, values and headers that are not UTF-8 are encoded in base64, in fields whose names end with `_base64`.
-fn to_json(shown: &PrintedRecord<'_>) -> Map<String, Value> {
+fn to_json<'a>(shown: &PrintedRecord<'a>) -> RecordJson<'a, Headers<'a>> {
     let PrintedRecord { topic, partition, offset, timestamp, record } = *shown;
-    let mut object = Map::new();
-    object.insert("topic".into(), topic.into());
-    object.insert("partition".into(), partition.into());
-    object.insert("offset".into(), offset.into());
-    object.insert("ts".into(), timestamp.into());
-    let headers = record.headers.flat_map(|(name, value)| {
-        [
-            Value::from(String::from_utf8_lossy(name)),
-            value.map_or(Value::Null, |value| String::from_utf8_lossy(value).into()),
-        ]
-    });
-    object.insert("headers".into(), headers.collect());
-    let exact = || record.headers.flat_map(|(name, value)| [Some(name), value]);
-    if exact().flatten().any(|bytes| std::str::from_utf8(bytes).is_err()) {
-        let encoded = exact().map(|bytes| bytes.map(|bytes| BASE64_STANDARD.encode(bytes)));
-        object.insert("headers_base64".into(), encoded.collect());
-    }
-    for (name, field) in [("key", record.key), ("payload", record.value)] {
-        match field.map(std::str::from_utf8) {
-            None => drop(object.insert(name.into(), Value::Null)),
-            Some(Ok(text)) => drop(object.insert(name.into(), text.into())),
-            Some(Err(_)) => {
-                let encoded = BASE64_STANDARD.encode(field.unwrap_or_default());
-                object.insert(format!("{name}_base64"), json!(encoded));
-            }
-        }
-    }
-    object
+    let content = Content { key: record.key, value: record.value, headers: record.headers };
+    RecordJson { topic, partition, offset, timestamp, content: Some(content) }
 }
 
 #[cfg(test)]
@@ -281,6 +252,7 @@ mod tests {
     use super::*;
     use crate::record::{BatchBuilder, BatchView};
     use crate::types::{Offset, TimestampMs};
+    use serde_json::{Value, json};
 
     fn written(format: &str, key: Option<&[u8]>, value: Option<&[u8]>) -> String {
         let batch =

@@ -16,11 +16,12 @@ const TIMES: [&str; 3] = ["2026-12-24", "2026-12-24T18:30:00Z", "2026-12-24T18:3
 pub(super) struct DateCheck(HashSet<String>);
 
 impl DateCheck {
-    pub(super) fn check(&mut self, row: &[(String, Json)], encoders: &Encoders) {
+    pub(super) fn check(&mut self, row: &[(&str, Json)], encoders: &Encoders) {
         for (at, (name, cell)) in row.iter().enumerate() {
             if let Json::Number(text) | Json::String(text) = cell
                 && text.parse().is_ok_and(|days: f64| LIKELY_DAYS.contains(&days))
-                && self.0.insert(name.clone())
+                && !self.0.contains(*name)
+                && self.0.insert((*name).to_owned())
                 && (names_date(name) || has_date_type(row, at, encoders))
             {
                 eprintln!(
@@ -39,11 +40,13 @@ fn names_date(name: &str) -> bool {
 }
 
 /// Whether the schema takes a date or time in this field, but not every text.
-fn has_date_type(row: &[(String, Json)], at: usize, encoders: &Encoders) -> bool {
+fn has_date_type(row: &[(&str, Json)], at: usize, encoders: &Encoders) -> bool {
     let takes = |text: &str| {
         let mut fields = row.to_vec();
         fields[at].1 = Json::String(text.into());
-        encoders.encode([None, Some(Json::Object(fields).to_string().as_bytes())], &[None, None]).is_ok()
+        let mut value = Vec::new();
+        Json::write_object(&fields, &mut value);
+        encoders.encode([None, Some(&value)], &[None, None]).is_ok()
     };
     TIMES.into_iter().any(takes) && !takes("?")
 }

@@ -97,25 +97,33 @@ impl<'a> Import<'a> {
 
     /// Writes each row of CSV as a record.
     async fn read_table(&mut self, source: Box<dyn Read + Send>) -> Result<(), Failure> {
-        let mut rows = self.arguments.table.read(source);
-        let Some(first) = self.receive(&mut rows).await? else { return Ok(()) };
-        let header = self.arguments.table.header(&first?, &self.encoders)?;
+        let mut blocks = self.arguments.table.read(source);
+        let mut header = None;
         let mut dates = DateCheck::default();
+        let mut value = Vec::new();
         let mut has_rows = false;
-        while let Some(row) = self.receive(&mut rows).await?.transpose()? {
-            let written = match header.fields(&row) {
-                Ok(fields) => {
-                    dates.check(&fields, &self.encoders);
-                    self.write_row(&header, &row, Json::Object(fields)).await
-                }
-                Err(error) if self.rejects.is_some() => Err(Fault::Invalid(error.to_string())),
-                // Its message has the number of the row.
-                Err(error) => return Err(error.into()),
-            };
-            written.or_else(|fault| self.reject(fault, Location::Row(row.number), &row.text))?;
-            has_rows = true;
+        while let Some(block) = self.receive(&mut blocks).await?.transpose()? {
+            for row in block.iter() {
+                let Some(header) = &header else {
+                    header = Some(self.arguments.table.header(row, &self.encoders)?);
+                    continue;
+                };
+                let written = match header.fields(row) {
+                    Ok(fields) => {
+                        dates.check(&fields, &self.encoders);
+                        value.clear();
+                        Json::write_object(&fields, &mut value);
+                        self.write_row(header, row, &value).await
+                    }
+                    Err(error) if self.rejects.is_some() => Err(Fault::Invalid(error.to_string())),
+                    // Its message has the number of the row.
+                    Err(error) => return Err(error.into()),
+                };
+                written.or_else(|fault| self.reject(fault, Location::Row(row.number()), row.text()))?;
+                has_rows = true;
+            }
         }
-        if !has_rows {
+        if header.is_some() && !has_rows {
             eprintln!("klamm: warning: the table gives no record, because its only row is taken as the header");
         }
         Ok(())
@@ -136,7 +144,6 @@ impl<'a> Import<'a> {
 
     /// The next piece of input. Buffered records are sent if it takes longer than [`LINGER`].
     async fn receive<T>(&mut self, input: &mut mpsc::Receiver<T>) -> Result<Option<T>, Failure> {
-        // A timer for each row of a table would take a large part of the time.
         if let Ok(piece) = input.try_recv() {
             return Ok(Some(piece));
         }
@@ -170,10 +177,9 @@ impl<'a> Import<'a> {
         }
     }
 
-    async fn write_row(&mut self, header: &Header, row: &Row, value: Json) -> Result<(), Fault> {
+    async fn write_row(&mut self, header: &Header, row: Row<'_>, value: &[u8]) -> Result<(), Fault> {
         let key = header.key(row).or(self.arguments.key.as_deref()).map(str::as_bytes);
-        let value = value.to_string();
-        self.write(self.new_record(key, Some(value.as_bytes())), &[None, None]).await
+        self.write(self.new_record(key, Some(value)), &[None, None]).await
     }
 
     async fn write_text(&mut self, text: &[u8]) -> Result<(), Fault> {

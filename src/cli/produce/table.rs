@@ -13,11 +13,14 @@ use crate::tools::schema::{ColumnType, Json};
 use crate::types::encoding::TextReader;
 use clap::Args;
 use csv::{ReaderBuilder, StringRecord};
-use std::io::{BufReader, Cursor, Read};
+use std::cell::RefCell;
+use std::io::{self, BufReader, Cursor, Read};
+use std::ops::Range;
 use tokio::sync::mpsc;
 
 const CSV: &str = "CSV";
-const ROWS_BUFFERED_MAX: usize = 1024;
+const BLOCK_BYTES: usize = 64 << 10;
+const BLOCKS_MAX: usize = 8;
 const TEXT: ColumnType = ColumnType { is_text: true, is_decimal: false, is_nullable: false };
 const NUMBER: ColumnType = ColumnType { is_text: false, is_decimal: false, is_nullable: true };
 
@@ -38,15 +41,35 @@ pub(super) struct TableOptions {
     separator: Option<u8>,
 }
 
-/// A row that is not empty.
-pub(super) struct Row {
-    pub(super) number: u64,
-    /// The row as it is in the input.
-    pub(super) text: Vec<u8>,
+/// The rows of one block of the input, in shared buffers. Single rows would cost more to pass between threads than to parse.
+#[derive(Default)]
+pub(super) struct Rows {
+    text: Vec<u8>,
     cells: StringRecord,
+    rows: Vec<RowEntry>,
+}
+
+struct RowEntry {
+    number: u64,
+    text: Range<usize>,
+    cells: Range<usize>,
     has_stray_quote: bool,
     /// Whether semicolons were detected, which spreadsheets use in countries with a decimal comma.
     may_group_with_points: bool,
+}
+
+/// A row that is not empty.
+#[derive(Clone, Copy)]
+pub(super) struct Row<'a> {
+    block: &'a Rows,
+    entry: &'a RowEntry,
+}
+
+/// Passes the finished rows on before each read, because that can block for hours.
+struct Source<'a> {
+    input: Box<dyn Read + Send>,
+    finished: &'a RefCell<Rows>,
+    sender: &'a mpsc::Sender<Result<Rows, TableError>>,
 }
 
 /// The columns of a table.
@@ -63,20 +86,23 @@ struct Column {
 
 impl TableOptions {
     /// Reads rows on a thread that ends with the process, because reading can block for hours.
-    pub(super) fn read(&self, source: Box<dyn Read + Send>) -> mpsc::Receiver<Result<Row, TableError>> {
-        let (sender, rows) = mpsc::channel(ROWS_BUFFERED_MAX);
+    pub(super) fn read(&self, input: Box<dyn Read + Send>) -> mpsc::Receiver<Result<Rows, TableError>> {
+        let (sender, blocks) = mpsc::channel(BLOCKS_MAX);
         let options = self.clone();
         std::thread::spawn(move || {
-            if let Err(error) = read_rows(source, &options, &sender) {
+            let finished = RefCell::default();
+            let read = read_rows(Source { input, finished: &finished, sender: &sender }, &options, &finished);
+            let _ = sender.blocking_send(Ok(finished.into_inner()));
+            if let Err(error) = read {
                 let _ = sender.blocking_send(Err(error));
             }
         });
-        rows
+        blocks
     }
 
-    pub(super) fn header(&self, row: &Row, encoders: &Encoders) -> Result<Header, TableError> {
+    pub(super) fn header(&self, row: Row<'_>, encoders: &Encoders) -> Result<Header, TableError> {
         row.check_quotes()?;
-        let mut names: Vec<&str> = row.cells.iter().map(str::trim).collect();
+        let mut names: Vec<&str> = row.cells().map(str::trim).collect();
         while names.pop_if(|name| name.is_empty()).is_some() {}
         let find = |wanted: &String| {
             let exact = names.iter().position(|name| *name == wanted.trim());
@@ -97,41 +123,69 @@ impl TableOptions {
     }
 }
 
-impl Row {
-    fn check_quotes(&self) -> Result<(), TableError> {
-        if self.has_stray_quote { Err(TableError::OpenQuote(self.number)) } else { Ok(()) }
+impl Read for Source<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if !self.finished.borrow().rows.is_empty() {
+            self.sender.blocking_send(Ok(self.finished.take())).map_err(|_| io::ErrorKind::BrokenPipe)?;
+        }
+        self.input.read(buffer)
+    }
+}
+
+impl Rows {
+    pub(super) fn iter(&self) -> impl Iterator<Item = Row<'_>> {
+        self.rows.iter().map(|entry| Row { block: self, entry })
+    }
+}
+
+impl<'a> Row<'a> {
+    pub(super) fn number(self) -> u64 {
+        self.entry.number
+    }
+
+    /// The row as it is in the input.
+    pub(super) fn text(self) -> &'a [u8] {
+        &self.block.text[self.entry.text.clone()]
+    }
+
+    fn cells(self) -> impl ExactSizeIterator<Item = &'a str> {
+        self.entry.cells.clone().map(move |at| &self.block.cells[at])
+    }
+
+    fn check_quotes(self) -> Result<(), TableError> {
+        if self.entry.has_stray_quote { Err(TableError::OpenQuote(self.number())) } else { Ok(()) }
     }
 }
 
 impl Header {
     /// The cell in the key's column, unless it is empty.
-    pub(super) fn key<'a>(&self, row: &'a Row) -> Option<&'a str> {
-        row.cells.get(self.key?).filter(|cell| !cell.is_empty())
+    pub(super) fn key<'a>(&self, row: Row<'a>) -> Option<&'a str> {
+        row.cells().nth(self.key?).filter(|cell| !cell.is_empty())
     }
 
     /// The row as the fields of a JSON object.
-    pub(super) fn fields(&self, row: &Row) -> Result<Vec<(String, Json)>, TableError> {
+    pub(super) fn fields(&self, row: Row<'_>) -> Result<Vec<(&str, Json)>, TableError> {
         row.check_quotes()?;
-        if row.cells.len() < self.columns.len() {
-            return Err(TableError::MissingCells(row.number, row.cells.len(), self.columns.len()));
+        if row.cells().len() < self.columns.len() {
+            return Err(TableError::MissingCells(row.number(), row.cells().len(), self.columns.len()));
         }
-        let mut fields = Vec::new();
-        for (at, cell) in row.cells.iter().enumerate() {
+        let mut fields = Vec::with_capacity(self.columns.len());
+        for (at, cell) in row.cells().enumerate() {
             let column = match self.columns.get(at).filter(|column| !column.name.is_empty()) {
                 Some(column) => column,
                 None if cell.trim().is_empty() => continue,
                 None if at == 0 => return Err(TableError::UnnamedFirst),
-                None => return Err(TableError::Unnamed(row.number, at + 1)),
+                None => return Err(TableError::Unnamed(row.number(), at + 1)),
             };
             let Some(json) = column.kind.convert(cell) else { continue };
             if column.needs_number && !matches!(json, Json::Number(_) | Json::Null) {
-                return Err(TableError::NotNumber(row.number, column.name.clone(), cell.to_owned()));
+                return Err(TableError::NotNumber(row.number(), column.name.clone(), cell.to_owned()));
             }
             let is_number = column.kind.is_decimal || matches!(json, Json::Number(_));
-            if row.may_group_with_points && is_number && looks_grouped(cell.trim()) {
-                return Err(TableError::Ambiguous(row.number, cell.to_owned()));
+            if row.entry.may_group_with_points && is_number && looks_grouped(cell.trim()) {
+                return Err(TableError::Ambiguous(row.number(), cell.to_owned()));
             }
-            fields.push((column.name.clone(), json));
+            fields.push((column.name.as_str(), json));
         }
         Ok(fields)
     }
@@ -145,12 +199,8 @@ fn parse_separator(text: &str) -> Result<u8, &'static str> {
     }
 }
 
-fn read_rows(
-    source: impl Read,
-    options: &TableOptions,
-    rows: &mpsc::Sender<Result<Row, TableError>>,
-) -> Result<(), TableError> {
-    let mut source = BufReader::new(TextReader::new(BufReader::new(source)));
+fn read_rows(source: impl Read, options: &TableOptions, finished: &RefCell<Rows>) -> Result<(), TableError> {
+    let mut source = BufReader::new(TextReader::new(BufReader::with_capacity(BLOCK_BYTES, source)));
     let columns: Vec<String> = options.key_column.iter().chain(&options.numbers).cloned().collect();
     let start = read_start(&mut source, options.separator, &columns)?;
     let separator = start.separator;
@@ -165,8 +215,8 @@ fn read_rows(
             break;
         }
         let end = reader.position().byte();
-        let text = reader.get_mut().take_row(end).to_vec();
-        let has_stray_quote = has_stray_quote(&text, delimiter);
+        let text = reader.get_mut().take_row(end);
+        let has_stray_quote = has_stray_quote(text, delimiter);
         if !has_stray_quote && cells.as_slice().trim().is_empty() {
             continue;
         }
@@ -174,12 +224,18 @@ fn read_rows(
             return Err(TableError::Separator);
         }
         if start.has_title && number == header_number {
-            eprintln!("klamm: skipped the title above the header '{}'", printable(String::from_utf8_lossy(&text)));
+            eprintln!("klamm: skipped the title above the header '{}'", printable(String::from_utf8_lossy(text)));
         }
-        let row = Row { number, text, cells: cells.clone(), has_stray_quote, may_group_with_points };
-        if rows.blocking_send(Ok(row)).is_err() {
-            break;
-        }
+        let block = &mut *finished.borrow_mut();
+        block.rows.push(RowEntry {
+            number,
+            text: block.text.len()..block.text.len() + text.len(),
+            cells: block.cells.len()..block.cells.len() + cells.len(),
+            has_stray_quote,
+            may_group_with_points,
+        });
+        block.text.extend_from_slice(text);
+        block.cells.extend(&cells);
     }
     Ok(())
 }

@@ -1,10 +1,11 @@
 //! A parsed condition, and how it applies to a record.
 //!
-//! Invariant: all conditions on a record share one parsed value, and all terms of a condition share one limit of work.
+//! Invariant: all terms of a condition share one parsed value and one limit of work. Conditions that need all fields share that value too.
 
-use super::ParsedValue;
+use super::{Document, Filter, ParsedValue};
 use crate::record::RecordView;
 use crate::types::json_path::{Budget, Constant, JsonPath, JsonValue, Node, Number, Operator, Pattern, TooExpensive};
+use std::cell::OnceCell;
 
 #[derive(Clone, Debug)]
 pub(super) enum Condition {
@@ -54,6 +55,15 @@ impl Condition {
             Condition::Any(parts) | Condition::All(parts) => parts.iter().flat_map(Condition::terms).collect(),
             Condition::Term(term) => vec![term],
         }
+    }
+
+    /// The fields of the value's root that its paths read; `None` if they can read others.
+    pub(super) fn only_fields(&self) -> Option<Vec<String>> {
+        let paths = self.terms().into_iter().filter_map(|term| match &term.subject {
+            Subject::Path { path, .. } => Some(path),
+            Subject::Key | Subject::Value | Subject::Header(_) => None,
+        });
+        paths.map(|path| path.only_field().map(str::to_owned)).collect()
     }
 }
 
@@ -112,16 +122,21 @@ pub(super) struct Evaluation<'a, 'v> {
     record: RecordView<'a>,
     value: &'a ParsedValue<'v>,
     budget: Budget,
+    /// The fields that the current condition reads, and the document that has only these.
+    only_fields: Option<&'a [String]>,
+    part: OnceCell<Option<Document<'a>>>,
 }
 
 impl<'a, 'v> Evaluation<'a, 'v> {
     pub(super) fn new(record: &RecordView<'a>, value: &'a ParsedValue<'v>) -> Evaluation<'a, 'v> {
-        Evaluation { record: *record, value, budget: Budget::default() }
+        Evaluation { record: *record, value, budget: Budget::default(), only_fields: None, part: OnceCell::new() }
     }
 
-    pub(super) fn holds(&mut self, condition: &Condition) -> Result<bool, TooExpensive> {
+    pub(super) fn holds(&mut self, filter: &'a Filter) -> Result<bool, TooExpensive> {
         self.budget = Budget::default();
-        self.part_holds(condition)
+        self.only_fields = filter.only_fields.as_deref().filter(|_| self.value.known().is_none());
+        self.part.take();
+        self.part_holds(&filter.condition)
     }
 
     fn part_holds(&mut self, condition: &Condition) -> Result<bool, TooExpensive> {
@@ -133,7 +148,7 @@ impl<'a, 'v> Evaluation<'a, 'v> {
     }
 
     pub(super) fn term_holds(&mut self, Term { subject, test, is_negated }: &Term) -> Result<bool, TooExpensive> {
-        let Evaluation { record, value, budget } = self;
+        let Evaluation { record, value, budget, only_fields, part } = self;
         let found = match subject {
             Subject::Key => any(record.key, |key| test.holds_for_text(key, budget))?,
             Subject::Value => any(record.value, |value| test.holds_for_text(value, budget))?,
@@ -142,7 +157,9 @@ impl<'a, 'v> Evaluation<'a, 'v> {
                 any(named.filter_map(|(_, value)| value), |value| test.holds_for_text(value, budget))?
             }
             Subject::Path { path, .. } => {
-                let Some(document) = value.get()? else { return Ok(false) };
+                let part = part.get_or_init(|| Document::parse_only(value.bytes(), (*only_fields)?));
+                let document = if part.is_some() { part.as_ref() } else { value.get()? };
+                let Some(document) = document else { return Ok(false) };
                 let nodes = path.select_within(document, budget)?;
                 return any(nodes, |node| Ok(test.holds_for_node(node, budget)? != *is_negated));
             }

@@ -49,6 +49,7 @@ pub enum Mismatch {
 pub struct Filter {
     condition: Condition,
     hint: Option<String>,
+    only_fields: Option<Vec<String>>,
 }
 
 impl Filter {
@@ -75,8 +76,8 @@ impl Filter {
     }
 
     fn parse_with(text: &str, parse_pattern: PatternParser) -> Result<Filter, String> {
-        let as_expression = || expression::parse(text, parse_pattern).map(|condition| Filter { condition, hint: None });
-        let verbatim = |term| Filter { hint: verbatim_hint(text, &term), condition: Condition::Term(term) };
+        let as_expression = || expression::parse(text, parse_pattern).map(|condition| Filter::new(None, condition));
+        let verbatim = |term| Filter::new(verbatim_hint(text, &term), Condition::Term(term));
         if text.starts_with('$') {
             return parse_verbatim_path(text)
                 .map(verbatim)
@@ -86,6 +87,10 @@ impl Filter {
             Some(term) => Ok(verbatim(term)),
             None => as_expression().map_err(|error| format!("invalid condition '{text}': {error}. {EXAMPLES}")),
         }
+    }
+
+    fn new(hint: Option<String>, condition: Condition) -> Filter {
+        Filter { hint, only_fields: condition.only_fields(), condition }
     }
 
     /// Another spelling, if the condition is verbatim but looks like an expression.
@@ -142,7 +147,7 @@ impl Filter {
     ) -> Result<bool, TooExpensive> {
         let mut evaluation = Evaluation::new(record, value);
         for filter in filters {
-            if !evaluation.holds(&filter.condition)? {
+            if !evaluation.holds(filter)? {
                 return Ok(false);
             }
         }
@@ -157,7 +162,7 @@ impl Filter {
         let value = ParsedValue::new(record.value.unwrap_or_default());
         let mut evaluation = Evaluation::new(record, &value);
         for filter in filters {
-            if !evaluation.holds(&filter.condition)? {
+            if !evaluation.holds(filter)? {
                 return Ok(Some(if evaluation.has_invalid_json() { Mismatch::InvalidJson } else { Mismatch::Differs }));
             }
         }
@@ -165,7 +170,7 @@ impl Filter {
     }
 
     fn try_matches(&self, record: &RecordView<'_>) -> Result<bool, TooExpensive> {
-        Evaluation::new(record, &ParsedValue::new(record.value.unwrap_or_default())).holds(&self.condition)
+        Evaluation::new(record, &ParsedValue::new(record.value.unwrap_or_default())).holds(self)
     }
 }
 

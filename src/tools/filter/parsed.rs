@@ -24,6 +24,10 @@ impl<'a> ParsedValue<'a> {
         self.document.get_or_init(|| Document::parse(self.bytes)).as_ref().map(Option::as_ref).map_err(|error| *error)
     }
 
+    pub(super) fn bytes(&self) -> &'a [u8] {
+        self.bytes
+    }
+
     /// The result of an earlier [`get`](ParsedValue::get).
     pub(super) fn known(&self) -> Option<&Result<Option<Document<'a>>, TooExpensive>> {
         self.document.get()

@@ -6,36 +6,86 @@
 use super::dead_letter::Origin;
 use crate::client::admin::{Admin, BatchRead};
 use crate::client::{Chunk, Error, Isolation, Partition};
+use crate::record::{KeptRecords, RecordView};
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 
 /// Enough for a batch of ordinary size.
 const READ_BYTES: i32 = 32 << 10;
+/// The records that are kept of one response, and of all. Dead letters of several partitions alternate, and many share a batch.
+const RUN_BYTES_MAX: usize = 2 << 20;
+const KEPT_BYTES_MAX: usize = 24 << 20;
+const RUN_OVERHEAD_BYTES: usize = 512;
 
 /// The origins of dead letters without content.
 #[derive(Default)]
 pub(super) struct Origins {
-    /// The last batches that were read.
-    last: Option<Chunk>,
+    /// The records that were read last, by their partition and the end of their offsets.
+    runs: BTreeMap<(Partition, i64), Run>,
+    kept_bytes: usize,
     /// The offsets of the origins in which a record was not found, and of their topics' other partitions on the same leaders.
     offsets: BTreeMap<Partition, Range<i64>>,
 }
 
+/// The records from some offset on.
+struct Run {
+    start: i64,
+    records: KeptRecords,
+    /// The offset and the timestamp of each.
+    places: Vec<(i64, i64)>,
+}
+
 impl Origins {
-    /// The batches with the offset of this origin, if they were read last.
-    pub(super) fn get(&self, origin: &Origin) -> Option<&Chunk> {
-        self.last.as_ref().filter(|read| read.partition == origin.partition && read.covers(origin.offset))
+    /// The record at an origin with its timestamp, or `Some(None)` if compaction has removed it. `None` if it must be fetched.
+    pub(super) fn get(&self, origin: &Origin) -> Option<Option<(RecordView<'_>, i64)>> {
+        let ((partition, _), run) =
+            self.runs.range((origin.partition.clone(), origin.offset.saturating_add(1))..).next()?;
+        let position = run.places.binary_search_by_key(&origin.offset, |(offset, _)| *offset).ok();
+        let found = position.and_then(|at| Some((run.records.get(at)?, run.places[at].1)));
+        (*partition == origin.partition && run.start <= origin.offset).then_some(found)
     }
 
-    /// Reads the batches at an origin. Returns `false` if they are gone.
+    /// Reads the records from an origin on. Returns `false` if they are gone.
     pub(super) async fn fetch(&mut self, admin: &Admin, origin: &Origin) -> Result<bool, Error> {
-        if self.is_known_to_be_gone(origin) {
+        let Some(chunk) = self.fetch_chunk(admin, origin).await?.filter(|chunk| chunk.covers(origin.offset)) else {
             return Ok(false);
+        };
+        let mut run = Run { start: origin.offset, records: KeptRecords::default(), places: Vec::new() };
+        // A run with a later start must not hide this one.
+        let next = self.runs.range((origin.partition.clone(), origin.offset.saturating_add(1))..).next();
+        let next = next.filter(|((partition, _), _)| *partition == origin.partition).map(|(_, next)| next.start);
+        let mut end = chunk.next_offset.min(next.unwrap_or(i64::MAX));
+        let read = chunk.each(|offset, batch, record| {
+            if offset.0 >= end || run.records.size_bytes() >= RUN_BYTES_MAX {
+                end = end.min(offset.0);
+                return ControlFlow::Break(());
+            }
+            run.records.push(record);
+            run.places.push((offset.0, record.timestamp(batch).0));
+            ControlFlow::Continue(())
+        });
+        if let Err(damage) = read {
+            // Damage in later records matters only for their own dead letters.
+            end = run.places.last().ok_or(damage)?.0 + 1;
+        }
+        if self.kept_bytes >= KEPT_BYTES_MAX {
+            (self.runs, self.kept_bytes) = Default::default();
+        }
+        self.kept_bytes += RUN_OVERHEAD_BYTES + run.records.size_bytes();
+        self.runs.insert((origin.partition.clone(), end), run);
+        Ok(true)
+    }
+
+    async fn fetch_chunk(&mut self, admin: &Admin, origin: &Origin) -> Result<Option<Chunk>, Error> {
+        if self.is_known_to_be_gone(origin) {
+            return Ok(None);
         }
         let partition = &origin.partition;
         let read = at(partition, origin.offset, Isolation::ReadUncommitted);
-        self.last = admin.fetch_at(read).await?;
-        if self.last.is_none() && !self.offsets.contains_key(partition) {
+        if let Some(chunk) = admin.fetch_at(read).await? {
+            return Ok(Some(chunk));
+        }
+        if !self.offsets.contains_key(partition) {
             // One lookup serves all partitions of the topic on this leader. If it fails for this one, the next lookup tells why.
             let mut leaders = admin.leaders([partition].into_iter()).await.unwrap_or_default();
             // Another leader may hang, and may have no origins.
@@ -43,11 +93,10 @@ impl Origins {
             leaders.retain(|_, other| Some(*other) == leader);
             self.offsets.extend(admin.offset_ranges(&leaders).await.found);
         }
-        if self.last.is_none() && !self.is_known_to_be_gone(origin) {
+        if !self.is_known_to_be_gone(origin) {
             self.offsets.insert(partition.clone(), admin.offset_range(partition).await?);
-            self.last = if self.is_known_to_be_gone(origin) { None } else { admin.fetch_at(read).await? };
         }
-        Ok(self.last.is_some())
+        if self.is_known_to_be_gone(origin) { Ok(None) } else { admin.fetch_at(read).await }
     }
 
     fn is_known_to_be_gone(&self, origin: &Origin) -> bool {

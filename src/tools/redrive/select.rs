@@ -6,7 +6,6 @@ use super::progress::Progress;
 use super::{Access, Scanner};
 use crate::filter::Filter;
 use crate::record::RecordView;
-use std::ops::ControlFlow;
 
 /// Which dead letters to send, and where to.
 pub struct Selection {
@@ -115,15 +114,10 @@ impl Scanner<'_> {
             return Ok(Selected::No);
         }
         self.options.check(Access::Read, &origin.partition.0)?;
-        let Some(read) = self.origins.get(origin) else { return Ok(Selected::Unknown(origin.clone())) };
-        let mut selected = Selected::Yes(Outcome::Skip(Reason::Gone));
-        read.each(|at, batch, record| {
-            let original = record.timestamp(batch).0;
-            if at.0 == origin.offset && dead_letter::can_be_origin(original, letter, timestamp) {
-                selected = with_content(record, original);
-            }
-            if at.0 < origin.offset { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        })?;
-        Ok(selected)
+        let Some(found) = self.origins.get(origin) else { return Ok(Selected::Unknown(origin.clone())) };
+        Ok(match found.filter(|(_, original)| dead_letter::can_be_origin(*original, letter, timestamp)) {
+            Some((record, original)) => with_content(&record, original),
+            None => Selected::Yes(Outcome::Skip(Reason::Gone)),
+        })
     }
 }

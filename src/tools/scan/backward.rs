@@ -13,6 +13,8 @@ use std::ops::Range;
 
 /// The factor by which a window grows if the one before had too few matches.
 const GROWTH: i64 = 4;
+/// The first window of a lane has twice its share of the wanted records, but at least so many, since each costs a fetch.
+const FIRST_WIDTH_MIN: usize = 100;
 /// A window is examined completely before any of its matches is taken, so its width limits the delay.
 const WIDTH_MAX: i64 = 100_000;
 
@@ -41,7 +43,8 @@ impl<V: Visitor> Run<'_, V> {
     pub(super) async fn newest_first(&mut self) -> Step<(), V> {
         let lanes: Vec<Lane<V::Item>> = self.readable_ranges().into_iter().map(Lane::new).collect();
         let count = lanes.len();
-        let width = i64::try_from(self.wanted()).unwrap_or(WIDTH_MAX).min(WIDTH_MAX);
+        let share = self.wanted().div_ceil(count.max(1)).saturating_mul(2).max(FIRST_WIDTH_MIN).min(self.wanted());
+        let width = i64::try_from(share).unwrap_or(WIDTH_MAX).min(WIDTH_MAX);
         let reader = self.reader(lane::chunk_bytes(count));
         let mut merge = Merge { lanes, widths: vec![width; count], taken: vec![0; count], reader };
         let mut next: BinaryHeap<Rank> = (0..count).filter_map(|at| self.rank(&merge, at)).collect();

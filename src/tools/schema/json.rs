@@ -11,6 +11,7 @@ const BYTES_MIN: usize = 64 << 10;
 const BYTES_MAX: usize = 32 << 20;
 /// The JSON that each byte of a record may add.
 const GROWTH_MAX: usize = 256;
+const USUAL_GROWTH: usize = 3;
 
 pub(super) fn too_deep() -> String {
     format!("it is nested deeper than {DEPTH_MAX} levels")
@@ -25,7 +26,8 @@ pub(super) struct JsonText {
 impl JsonText {
     /// An empty buffer for the JSON of `data`.
     pub(super) fn for_data(data: &[u8]) -> JsonText {
-        JsonText { bytes: Vec::new(), bytes_max: data.len().saturating_mul(GROWTH_MAX).clamp(BYTES_MIN, BYTES_MAX) }
+        let bytes_max = data.len().saturating_mul(GROWTH_MAX).clamp(BYTES_MIN, BYTES_MAX);
+        JsonText { bytes: Vec::with_capacity((USUAL_GROWTH * data.len()).min(BYTES_MIN)), bytes_max }
     }
 
     /// Appends text that is JSON already.
@@ -59,10 +61,16 @@ impl JsonText {
 
 impl Write for JsonText {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_all(bytes).map(|()| bytes.len())
+    }
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
         if self.bytes.len() + bytes.len() > self.bytes_max {
             return Err(io::Error::other(format!("its JSON would be longer than {} bytes", self.bytes_max)));
         }
-        self.bytes.write(bytes)
+        self.bytes.extend_from_slice(bytes);
+        Ok(())
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -2,11 +2,10 @@
 //!
 //! This is data to be written, so unlike a `Document`, it must be strict JSON.
 //!
-//! Invariant: serde_json checks the syntax first, without recursion. The tree then has at most [`DEPTH_MAX`] levels.
+//! Invariant: the tree has at most [`DEPTH_MAX`] levels.
 
 use jiter::{Jiter, JiterError, Peek};
 use serde::de::{Error as _, IgnoredAny};
-use serde_json::Value;
 use std::fmt;
 
 /// Enough for a record of the greatest depth in which every level names the branch of a union.
@@ -35,25 +34,76 @@ impl Json {
     /// # Errors
     /// It is not JSON, or is nested too deeply.
     pub fn parse(text: &[u8]) -> serde_json::Result<Json> {
-        serde_json::from_slice::<IgnoredAny>(text)?;
-        read(&mut Jiter::new(text), 0).map_err(serde_json::Error::custom)
+        let mut parser = Jiter::new(text);
+        read(&mut parser, 0).and_then(|json| Ok(parser.finish().map(|()| json)?)).or_else(|error| {
+            // The messages of serde_json name the line and the column.
+            serde_json::from_slice::<IgnoredAny>(text)?;
+            Err(serde_json::Error::custom(error))
+        })
+    }
+
+    /// Calls `visit` with the name and the text of each field of a document, and with its value if that is a string. `None` if the
+    /// document is no valid object.
+    pub fn visit_fields<'a, N>(
+        document: &'a [u8],
+        name_of: impl Fn(&str) -> N,
+        mut visit: impl FnMut(N, &'a [u8], Option<String>),
+    ) -> Option<()> {
+        let mut parser = Jiter::new(document);
+        let mut next = parser.next_object().ok()?.map(&name_of);
+        while let Some(name) = next {
+            let peek = parser.peek().ok()?;
+            let start = parser.current_index();
+            let string = match peek {
+                Peek::String => Some(parser.known_str().ok()?.to_owned()),
+                other => parser.known_skip(other).map(|()| None).ok()?,
+            };
+            visit(name, parser.slice_to_current(start), string);
+            next = parser.next_key().ok()?.map(&name_of);
+        }
+        parser.finish().ok()
     }
 
     /// The text of a field in a document that is an object. Of several with this name, the last counts.
     pub fn field_text<'a>(document: &'a [u8], name: &str) -> Option<&'a [u8]> {
-        let mut parser = Jiter::new(document);
-        let mut text = None;
-        let mut next = parser.next_object().ok()?;
-        while let Some(is_wanted) = next.map(|found| found == name) {
-            parser.peek().ok()?;
-            let start = parser.current_index();
-            parser.next_skip().ok()?;
-            if is_wanted {
-                text = Some(parser.slice_to_current(start));
+        let mut found = None;
+        Json::visit_fields(
+            document,
+            |other| other == name,
+            |is_wanted, text, _| found = is_wanted.then_some(text).or(found),
+        )?;
+        found
+    }
+
+    /// Appends its text, without blanks.
+    pub fn write(&self, out: &mut Vec<u8>) {
+        match self {
+            Json::Null => out.extend_from_slice(b"null"),
+            Json::Bool(value) => out.extend_from_slice(if *value { b"true" } else { b"false" }),
+            Json::Number(text) => out.extend_from_slice(text.as_bytes()),
+            Json::String(text) => write_string(text, out),
+            Json::Array(items) => {
+                out.push(b'[');
+                for (at, item) in items.iter().enumerate() {
+                    out.extend((at > 0).then_some(b','));
+                    item.write(out);
+                }
+                out.push(b']');
             }
-            next = parser.next_key().ok()?;
+            Json::Object(fields) => Json::write_object(fields, out),
         }
-        parser.finish().ok().and(text)
+    }
+
+    /// Appends the text of an object with these fields.
+    pub fn write_object(fields: &[(impl AsRef<str>, Json)], out: &mut Vec<u8>) {
+        out.push(b'{');
+        for (at, (name, value)) in fields.iter().enumerate() {
+            out.extend((at > 0).then_some(b','));
+            write_string(name.as_ref(), out);
+            out.push(b':');
+            value.write(out);
+        }
+        out.push(b'}');
     }
 
     /// The same value with the fields of all objects in the order of their names.
@@ -78,28 +128,14 @@ impl Json {
 
 impl fmt::Display for Json {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let comma = |at: usize| if at == 0 { "" } else { "," };
-        match self {
-            Json::Null => f.write_str("null"),
-            Json::Bool(value) => write!(f, "{value}"),
-            Json::Number(text) => f.write_str(text),
-            Json::String(text) => write!(f, "{}", Value::from(text.as_str())),
-            Json::Array(items) => {
-                f.write_str("[")?;
-                for (at, item) in items.iter().enumerate() {
-                    write!(f, "{}{item}", comma(at))?;
-                }
-                f.write_str("]")
-            }
-            Json::Object(fields) => {
-                f.write_str("{")?;
-                for (at, (name, value)) in fields.iter().enumerate() {
-                    write!(f, "{}{}:{value}", comma(at), Value::from(name.as_str()))?;
-                }
-                f.write_str("}")
-            }
-        }
+        let mut text = Vec::new();
+        self.write(&mut text);
+        f.write_str(&String::from_utf8_lossy(&text))
     }
+}
+
+fn write_string(text: &str, out: &mut Vec<u8>) {
+    serde_json::to_writer(out, text).expect("a string can be written to memory");
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -32,7 +32,7 @@ impl Supplement {
             (ORIGINAL, self.original.as_ref().map(|bytes| BASE64_STANDARD.encode(bytes).into())),
             (HAS_UNKNOWN_FIELDS, self.has_unknown_fields.then_some(Value::Bool(true))),
         ];
-        fields.into_iter().filter_map(|(name, value)| Some((format!("{part}_{name}"), value?))).collect()
+        fields.into_iter().filter_map(|(name, value)| value.map(|value| (format!("{part}_{name}"), value))).collect()
     }
 
     /// Removes these fields from the JSON of a record.

@@ -36,7 +36,7 @@ impl Part {
 
     /// The subject under which serializers register its schema by default.
     pub fn subject(self, topic: &str) -> String {
-        format!("{topic}-{}", self.name())
+        [topic, "-", self.name()].concat()
     }
 }
 

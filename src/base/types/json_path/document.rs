@@ -64,8 +64,15 @@ impl<'a> Document<'a> {
             return if is_json { Err(TooExpensive) } else { Ok(None) };
         }
         let Ok(text) = std::str::from_utf8(json) else { return Ok(None) };
-        let index = Index::build(json).or_else(|| Index::build(&replace_half_pairs(json)?));
+        let index = Index::build(json, None).or_else(|| Index::build(&replace_half_pairs(json)?, None));
         Ok(index.map(|index| Document { byte_order_mark, text: text.into(), index }))
+    }
+
+    /// A document whose root has only the fields with these names, which is several times as fast. `None` if the bytes are no ordinary
+    /// JSON, so that [`parse`](Document::parse) must decide.
+    pub fn parse_only(bytes: &'a [u8], names: &[String]) -> Option<Document<'a>> {
+        let text = std::str::from_utf8(bytes).ok().filter(|_| !is_too_large(bytes))?;
+        Some(Document { byte_order_mark: "", text: text.into(), index: Index::build(bytes, Some(names))? })
     }
 
     /// The whole value.

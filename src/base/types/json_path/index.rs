@@ -61,10 +61,10 @@ impl Span {
 }
 
 impl Index {
-    /// `None` if the bytes are not JSON, or are nested too deeply.
-    pub(super) fn build(json: &[u8]) -> Option<Index> {
+    /// `None` if the bytes are not JSON, or are nested too deeply. With `only`, the root gets only the fields that have these names.
+    pub(super) fn build(json: &[u8], only: Option<&[String]>) -> Option<Index> {
         let parser = Jiter::new(json).with_allow_inf_nan();
-        let mut builder = Builder { parser, index: Index::default(), open_children: Vec::new() };
+        let mut builder = Builder { parser, index: Index::default(), open_children: Vec::new(), only };
         builder.read_node(Span::default(), 0)?;
         builder.parser.finish().ok()?;
         Some(builder.index)
@@ -92,6 +92,7 @@ struct Builder<'a> {
     index: Index,
     /// The children of the objects and arrays that have not ended yet.
     open_children: Vec<u32>,
+    only: Option<&'a [String]>,
 }
 
 impl Builder<'_> {
@@ -131,8 +132,12 @@ impl Builder<'_> {
         let first = self.open_children.len();
         let mut next = self.parser.known_object().ok()?;
         while let Some(name) = next {
-            let name = self.index.add_string(name);
-            self.read_node(name, depth)?;
+            if depth == 1 && self.only.is_some_and(|wanted| !wanted.iter().any(|wanted| wanted == name)) {
+                self.parser.next_skip().ok()?;
+            } else {
+                let name = self.index.add_string(name);
+                self.read_node(name, depth)?;
+            }
             next = self.parser.next_key().ok()?;
         }
         let index = &self.index;

@@ -25,7 +25,7 @@ pub use syntax::DEPTH_MAX;
 
 use pattern::MATCH_STEPS_MAX;
 use run::Run;
-use syntax::{Parser, Query};
+use syntax::{Parser, Query, Selector};
 
 /// The length of a path or a condition.
 pub const TEXT_BYTES_MAX: usize = 4096;
@@ -83,6 +83,16 @@ impl JsonPath {
         let query = parser.query()?;
         let text = text[..text.len() - parser.rest.len()].to_owned();
         Ok((JsonPath { text, query, weight: parser.weight }, parser.rest))
+    }
+
+    /// The field of the root in which all its nodes lie, if they depend on no other.
+    pub fn only_field(&self) -> Option<&str> {
+        let first = self.query.segments.first().filter(|first| !first.descends)?;
+        let mut selectors = self.query.segments.iter().flat_map(|segment| &segment.selectors);
+        match &first.selectors[..] {
+            [Selector::Name(name)] if !selectors.any(|selector| matches!(selector, Selector::Filter(_))) => Some(name),
+            _ => None,
+        }
     }
 
     /// The nodes that the path selects. Their size counts as work too, so callers may read all of them.

@@ -20,7 +20,6 @@ use axum::http::header::CONTENT_DISPOSITION;
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use serde_json::Value;
 use std::time::{Duration, Instant};
 
 /// Lines are sent in chunks of this size.
@@ -42,7 +41,7 @@ struct Download {
     topic: String,
     format: FileFormat,
     body: BodySender,
-    chunk: String,
+    chunk: Vec<u8>,
     sent_at: Instant,
 }
 
@@ -71,7 +70,8 @@ fn start(request: &PageRequest, topic: String) -> Result<(FileFormat, BodyReceiv
         _ => return Err(HttpError::invalid("format", "Choose a format: jsonl or csv.")),
     };
     let (body, receiver) = channel();
-    let download = Download { request: request.clone(), topic, format, body, chunk, sent_at: Instant::now() };
+    let download =
+        Download { request: request.clone(), topic, format, body, chunk: chunk.into(), sent_at: Instant::now() };
     search.spawn(request, slot, download)?;
     Ok((format, receiver))
 }
@@ -79,16 +79,19 @@ fn start(request: &PageRequest, topic: String) -> Result<(FileFormat, BodyReceiv
 impl Download {
     fn send_chunk(&mut self) -> Result<(), Halted> {
         self.sent_at = Instant::now();
-        self.body.send(std::mem::take(&mut self.chunk))
+        self.body.send(std::mem::replace(&mut self.chunk, Vec::with_capacity(2 * CHUNK_BYTES)))
     }
 }
 
 impl Output for Download {
     fn record(&mut self, record: Record) -> Result<(), Halted> {
-        self.chunk += &match self.format {
-            FileFormat::JsonLines => format!("{}\n", Value::from(record.to_json(&self.topic))),
-            FileFormat::Csv => csv_record(&record),
-        };
+        match self.format {
+            FileFormat::JsonLines => {
+                record.write_json(&self.topic, &mut self.chunk);
+                self.chunk.push(b'\n');
+            }
+            FileFormat::Csv => self.chunk.extend_from_slice(csv_record(&record).as_bytes()),
+        }
         if self.chunk.len() < CHUNK_BYTES { Ok(()) } else { self.send_chunk() }
     }
 

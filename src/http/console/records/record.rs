@@ -8,12 +8,11 @@ use crate::console::html::text::{FormattedBytes, bytes, count, line};
 use crate::record::RecordView;
 use crate::tools::filter::{JsonPath, TooExpensive};
 use crate::tools::primitive::guess;
+use crate::tools::record_json::{Content, RecordJson};
 use crate::tools::scan::{self, Outcome};
 use crate::tools::schema::Part;
 use crate::types::TimestampMs;
 use crate::wire::dead_letter_headers;
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
 use maud::{Html, html};
 use serde_json::{Map, Value};
 
@@ -50,12 +49,12 @@ impl RecordContent {
 
     fn cut(record: &RecordView<'_>, bytes_max: usize, headers_max: usize) -> RecordContent {
         let cut = |bytes: &[u8]| {
-            let start = &bytes[..bytes.len().min(bytes_max)];
+            let Some(start) = bytes.get(..bytes_max).filter(|start| start.len() < bytes.len()) else {
+                return bytes.to_vec();
+            };
             match std::str::from_utf8(start) {
                 // Text stays text if the limit is in the middle of a character.
-                Err(error) if start.len() < bytes.len() && error.error_len().is_none() => {
-                    start[..error.valid_up_to()].to_vec()
-                }
+                Err(error) if error.error_len().is_none() => start[..error.valid_up_to()].to_vec(),
                 Ok(_) | Err(_) => start.to_vec(),
             }
         };
@@ -90,8 +89,8 @@ pub(super) struct Record {
     pub(super) cells: Vec<Option<Cell>>,
     is_truncated: bool,
     header_count: usize,
-    key_encoding: Option<Encoding>,
-    value_encoding: Option<Encoding>,
+    key_encoding: Option<Box<Encoding>>,
+    value_encoding: Option<Box<Encoding>>,
     /// Whether its key and its value name no schema, although the topic has a subject for them.
     lacks_schema: [bool; 2],
     /// The fields with which a download becomes the stored bytes again.
@@ -119,8 +118,8 @@ impl Record {
             cells: Vec::new(),
             is_truncated: record.headers.len() > headers_max || fields.any(|field| field.len() > bytes_max),
             header_count: record.headers.len(),
-            key_encoding: shown.key_encoding.clone(),
-            value_encoding: shown.value_encoding.clone(),
+            key_encoding: shown.key_encoding.clone().map(Box::new),
+            value_encoding: shown.value_encoding.clone().map(Box::new),
             lacks_schema: [false; 2],
             supplements: Vec::new(),
         }
@@ -160,44 +159,39 @@ impl Record {
         Ok(Record { cells: columns::cells(paths, shown.json, bytes_max)?, ..self })
     }
 
-    /// The record in the format of `klamm consume -J`, which `klamm produce -J` reads.
-    pub(super) fn to_json(&self, topic: &str) -> Map<String, Value> {
-        let position = [
-            ("topic", Value::from(topic)),
-            ("partition", self.partition.into()),
-            ("offset", self.offset.into()),
-            ("ts", self.time.0.into()),
-        ];
-        let mut object: Map<String, Value> =
-            position.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
-        let Some(content) = &self.content else { return object };
-        let lossy = |value: &Option<Vec<u8>>| Value::from(value.as_deref().map(String::from_utf8_lossy));
-        let headers =
-            content.headers.iter().flat_map(|(name, value)| [Value::from(String::from_utf8_lossy(name)), lossy(value)]);
-        object.insert("headers".into(), headers.collect());
-        let exact = content.headers.iter().flat_map(|(name, value)| [Some(name.as_slice()), value.as_deref()]);
-        if exact.clone().flatten().any(|bytes| std::str::from_utf8(bytes).is_err()) {
-            let encoded = exact.map(|bytes| bytes.map(|bytes| BASE64_STANDARD.encode(bytes)));
-            object.insert("headers_base64".into(), encoded.collect());
-        }
-        for (name, field) in [("key", &content.key), ("payload", &content.value)] {
-            match field {
-                Some(bytes) if std::str::from_utf8(bytes).is_err() => {
-                    object.insert(format!("{name}_base64"), BASE64_STANDARD.encode(bytes).into())
-                }
-                Some(_) | None => object.insert(name.into(), lossy(field)),
-            };
-        }
-        for (name, encoding) in [("key", &self.key_encoding), ("value", &self.value_encoding)] {
-            object.extend(
-                encoding
-                    .iter()
-                    .filter(|encoding| encoding.is_decoded())
-                    .map(|encoding| encoding.tag.to_json_field(name)),
-            );
-        }
-        object.extend(self.supplements.iter().cloned());
+    /// Appends the record in the format of `klamm consume -J`, which `klamm produce -J` reads.
+    pub(super) fn write_json(&self, topic: &str, out: &mut Vec<u8>) {
+        let written = match self.schema_fields().next() {
+            None => serde_json::to_writer(out, &self.plain_json(topic)),
+            Some(_) => serde_json::to_writer(out, &self.to_json(topic)),
+        };
+        written.expect("a record can be written to memory");
+    }
+
+    fn to_json(&self, topic: &str) -> Map<String, Value> {
+        let mut object = self.plain_json(topic).to_map();
+        object.extend(self.schema_fields());
         object
+    }
+
+    fn plain_json<'a>(
+        &'a self,
+        topic: &'a str,
+    ) -> RecordJson<'a, impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone> {
+        let content = self.content.as_ref().map(|RecordContent { key, value, headers }| Content {
+            key: key.as_deref(),
+            value: value.as_deref(),
+            headers: headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref())),
+        });
+        RecordJson { topic, partition: self.partition, offset: self.offset, timestamp: self.time.0, content }
+    }
+
+    fn schema_fields(&self) -> impl Iterator<Item = (String, Value)> {
+        let encodings = [("key", &self.key_encoding), ("value", &self.value_encoding)].into_iter();
+        let tags = encodings.filter_map(|(name, encoding)| {
+            Some(encoding.as_ref().filter(|encoding| encoding.is_decoded())?.tag.to_json_field(name))
+        });
+        tags.chain(self.supplements.iter().cloned()).filter(|_| self.content.is_some())
     }
 
     /// The record in the JSON of its own page, which has no columns.
@@ -218,7 +212,7 @@ impl Record {
 
     fn page_fields(&self, topic: &str) -> Map<String, Value> {
         let mut object = self.to_json(topic);
-        let encoding = self.value_encoding.as_ref().filter(|_| self.content.is_some());
+        let encoding = self.value_encoding.as_deref().filter(|_| self.content.is_some());
         let error = encoding.and_then(|encoding| encoding.decoded.as_ref()?.as_ref().err());
         let version = encoding.and_then(|encoding| encoding.version.as_ref());
         object.extend([
@@ -265,7 +259,7 @@ impl Record {
 
     /// The beginning of the key on one line.
     pub(super) fn key_line(&self) -> Html {
-        one_line(self.content.as_ref().and_then(|content| content.key.as_deref()), self.key_encoding.as_ref(), "–")
+        one_line(self.content.as_ref().and_then(|content| content.key.as_deref()), self.key_encoding.as_deref(), "–")
     }
 
     /// The beginning of the value on one line.
@@ -274,7 +268,7 @@ impl Record {
             Some(RecordContent { key: None, value: None, .. }) if self.failure().is_some() => {
                 one_line(None, None, "no content")
             }
-            Some(content) => one_line(content.value.as_deref(), self.value_encoding.as_ref(), "tombstone"),
+            Some(content) => one_line(content.value.as_deref(), self.value_encoding.as_deref(), "tombstone"),
             None => html! { span.note { (bytes(self.value_bytes as u64)) } },
         }
     }
@@ -286,8 +280,8 @@ impl Record {
         };
         html! {
             dl.content {
-                (part("Value", content.value.as_deref(), self.value_encoding.as_ref(), "none: this record is a tombstone, which deletes its key"))
-                (part("Key", content.key.as_deref(), self.key_encoding.as_ref(), "none"))
+                (part("Value", content.value.as_deref(), self.value_encoding.as_deref(), "none: this record is a tombstone, which deletes its key"))
+                (part("Key", content.key.as_deref(), self.key_encoding.as_deref(), "none"))
                 @if self.header_count > 0 {
                     dt { "Headers" }
                     dd { dl.headers { @for (name, value) in &content.headers {

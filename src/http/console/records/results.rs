@@ -199,7 +199,7 @@ impl Output for Results {
         });
         // Many proxies close a connection after a minute of silence.
         if is_known || self.request.format == Format::Json {
-            return self.body.send("\n".into());
+            return self.body.send("\n");
         }
         self.reported = Some((Instant::now(), progress, cursor.clone()));
         let next = is_live.then(|| self.continued_at(cursor));

@@ -26,11 +26,12 @@ pub(super) fn channel() -> (BodySender, BodyReceiver) {
 
 impl BodySender {
     /// Blocks while the browser is behind. Fails if it has closed the connection, also for an empty text.
-    pub(super) fn send(&self, text: String) -> Result<(), Halted> {
+    pub(super) fn send(&self, text: impl Into<Bytes>) -> Result<(), Halted> {
+        let text = text.into();
         if text.is_empty() && !self.0.is_closed() {
             return Ok(());
         }
-        self.0.blocking_send(Ok(text.into())).map_err(|_| Halted)
+        self.0.blocking_send(Ok(text)).map_err(|_| Halted)
     }
 
     /// Breaks off the response, so that the client sees a failure.
