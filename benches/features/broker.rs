@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::net::TcpListener;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
@@ -31,8 +31,6 @@ pub struct Cost {
     pub cpu: Duration,
     /// Those of Kafka's protocol.
     pub requests: u64,
-    /// The most resident memory of a command.
-    pub memory_bytes: u64,
 }
 
 impl Broker {
@@ -95,17 +93,40 @@ impl Broker {
 
     /// Runs a command of `klamm`. Returns its cost, and the number of lines that it has printed.
     pub fn run(&self, arguments: &[&str]) -> Result<(Cost, usize)> {
-        let (output, errors) = (self.file("output"), self.file("errors"));
+        let cost = self.measure(|| self.check_exit(self.spawn(arguments)?.wait()?))?;
+        Ok((cost, count_lines(&fs::read(self.file("output"))?)))
+    }
+
+    /// Runs a command. Returns its most resident memory in bytes, and the number of lines that it has printed.
+    ///
+    /// The maximum that `wait4` reports would include the memory of this program, from before `exec`.
+    pub fn peak_memory(&self, arguments: &[&str]) -> Result<(u64, usize)> {
+        let (mut child, mut peak_bytes) = (self.spawn(arguments)?, 0);
+        loop {
+            let status = fs::read_to_string(format!("/proc/{}/status", child.id()))?;
+            let kibibytes =
+                status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim_end_matches("kB").trim().parse().ok());
+            peak_bytes = kibibytes.map_or(peak_bytes, |kibibytes: u64| kibibytes << 10);
+            if let Some(status) = child.try_wait()? {
+                self.check_exit(status)?;
+                return Ok((peak_bytes, count_lines(&fs::read(self.file("output"))?)));
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+
+    fn spawn(&self, arguments: &[&str]) -> Result<Child> {
         let mut command = Command::new(&self.binary);
         command.args(arguments).env("KLAMM_BROKERS", &self.address).current_dir(self.directory.path());
-        command.stdin(Stdio::null()).stdout(File::create(&output)?).stderr(File::create(&errors)?);
-        let mut memory_bytes = 0;
-        let cost = self.measure(|| {
-            let (has_succeeded, usage) = wait(&command.spawn()?)?;
-            memory_bytes = usage.ru_maxrss as u64 * 1024;
-            if has_succeeded { Ok(()) } else { Err(format!("{arguments:?}: {}", fs::read_to_string(&errors)?).into()) }
-        })?;
-        Ok((Cost { memory_bytes, ..cost }, count_lines(&fs::read(output)?)))
+        command
+            .stdin(Stdio::null())
+            .stdout(File::create(self.file("output"))?)
+            .stderr(File::create(self.file("errors"))?);
+        Ok(command.spawn()?)
+    }
+
+    fn check_exit(&self, status: ExitStatus) -> Result<()> {
+        if status.success() { Ok(()) } else { Err(fs::read_to_string(self.file("errors"))?.into()) }
     }
 
     pub fn measure(&self, action: impl FnOnce() -> Result<()>) -> Result<Cost> {
@@ -113,7 +134,7 @@ impl Broker {
         let cpu = self.cpu()?;
         action()?;
         let cpu = self.cpu()? - cpu;
-        Ok(Cost { cpu, requests: self.requests()? - requests, memory_bytes: 0 })
+        Ok(Cost { cpu, requests: self.requests()? - requests })
     }
 
     /// Like [`measure`](Broker::measure), without the CPU time of this program.
@@ -156,17 +177,6 @@ impl Drop for Broker {
 
 pub fn count_lines(text: &[u8]) -> usize {
     memchr::memchr_iter(b'\n', text).count()
-}
-
-/// Waits for a process. Returns whether it has exited with 0, and what it has used.
-fn wait(child: &Child) -> Result<(bool, libc::rusage)> {
-    let mut status = 0;
-    // SAFETY: all bits are valid in a `rusage`, and the call may write it and `status`.
-    let (waited, usage) = unsafe {
-        let mut usage = std::mem::zeroed();
-        (libc::wait4(child.id() as libc::pid_t, &mut status, 0, &mut usage), usage)
-    };
-    if waited < 0 { Err(std::io::Error::last_os_error().into()) } else { Ok((status == 0, usage)) }
 }
 
 /// The CPU time of a running process, with that of its ended threads.

@@ -60,8 +60,8 @@ pub fn joins(bench: &mut Bench) -> Result<()> {
     };
     let (small, large) = (start(few)?, start(many)?);
     for (has_patterns, how) in [(false, "names"), (true, "patterns")] {
-        let feature = format!("100 joins with {how}, on average up to {many} members and topics");
-        let comparison = Comparison { feature: &feature, floor: &format!("up to {few}"), aim: 20.0 };
+        let feature = format!("100 of the joins of {many} members with {how}, for {many} topics");
+        let comparison = Comparison { feature: &feature, floor: &format!("with {few} of each"), aim: 20.0 };
         bench.compare(&comparison, || join_all(&large, many, has_patterns), || join_all(&small, few, has_patterns))?;
     }
     Ok(())

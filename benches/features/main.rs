@@ -85,12 +85,12 @@ impl Bench {
         comparison: &Comparison<'_>,
         mut feature: impl FnMut() -> Result<Cost>,
         mut floor: impl FnMut() -> Result<Cost>,
-    ) -> Result<[Cost; 2]> {
+    ) -> Result<()> {
         let rounds = (0..self.options.rounds).map(|_| Ok([feature()?, floor()?])).collect::<Result<Vec<_>>>()?;
         let best = |side: usize| rounds.iter().map(|costs| costs[side]).min_by_key(|cost| cost.cpu).ok_or("no round");
         let costs = [best(0)?, best(1)?];
         self.add(comparison, costs.map(|cost| cost.cpu.as_secs_f64() * 1e3), "ms", costs[0].requests);
-        Ok(costs)
+        Ok(())
     }
 
     fn add(
@@ -114,6 +114,7 @@ impl Row {
     fn line(&self) -> String {
         let Row { feature, floor, figures: [own, other], unit, aim, requests } = self;
         let (ratio, verdict) = (self.ratio(), if self.ratio() <= *aim { "" } else { ", missed" });
+        let requests = if *requests == 0 { "–".into() } else { requests.to_string() };
         format!(
             "| {feature} | {own:.1} {unit} | {requests} | {floor} | {other:.1} {unit} | {ratio:.2} | {aim}{verdict} |"
         )

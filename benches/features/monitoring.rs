@@ -65,7 +65,7 @@ pub fn lists(bench: &mut Bench) -> Result<()> {
         check("the registry's topic has the only records", records >= subjects as i64, true)
     };
     let comparison = Comparison { feature: &feature, floor: "the requests alone", aim: AIM };
-    bench.compare(&comparison, run, || broker.measure(&mut count_records)).map(drop)
+    bench.compare(&comparison, run, || broker.measure(&mut count_records))
 }
 
 /// Registers a schema that no other subject has.

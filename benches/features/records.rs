@@ -79,10 +79,14 @@ pub fn read(bench: &mut Bench) -> Result<()> {
     bench.compare(&comparison, download, || consume(&["wide", "-J"], count))?;
 
     let last = count / 50;
-    let costs = [consume(&["wide", "--last", &last.to_string()], last)?, consume(&["wide"], count)?];
+    let megabytes = |options: &[&str], expected: usize| {
+        let (bytes, lines) = broker.peak_memory(&[&["consume", "wide", "-e"], options].concat())?;
+        check("consume", lines, expected).map(|()| bytes as f64 / 1e6)
+    };
+    let figures = [megabytes(&["--last", &last.to_string()], last)?, megabytes(&[], count)?];
     let comparison =
         Comparison { feature: &format!("memory of `consume --last {last}`"), floor: "reading all", aim: 1.0 };
-    bench.add(&comparison, costs.map(|cost| cost.memory_bytes as f64 / 1e6), "MB", costs[0].requests);
+    bench.add(&comparison, figures, "MB", 0);
 
     let matches = count.div_ceil(RETURNED_EVERY);
     let python = bench.options.duckdb.clone();
@@ -144,7 +148,7 @@ pub fn redrive(bench: &mut Bench) -> Result<()> {
     };
     let feature = format!("`redrive` of {letters} dead letters, originals in zstd");
     let comparison = Comparison { feature: &feature, floor: "dead letters with copies", aim: 2.0 };
-    bench.compare(&comparison, || run("pointers"), || run("copies")).map(drop)
+    bench.compare(&comparison, || run("pointers"), || run("copies"))
 }
 
 /// A broker with the files of the orders, and with an empty topic for each format.

@@ -18,7 +18,9 @@ pub struct Confirmation {
 impl Confirmation {
     /// Prints `preview`, then asks `question` unless `--yes` or `--dry-run` answers it. Returns whether to proceed.
     pub(crate) fn confirm(self, preview: &str, question: &str) -> Result<bool, Failure> {
-        preview.trim_end().split('\n').for_each(|line| eprintln!("{}", printable(line)));
+        // Standard error has no buffer, and a preview can have a line for each of many topics.
+        let lines = Vec::from_iter(preview.trim_end().split('\n').map(printable));
+        eprintln!("{}", lines.join("\n"));
         if self.yes || self.dry_run {
             return Ok(self.yes);
         }
