@@ -63,7 +63,10 @@ pub fn precise_times(partition: &Partition, ranges: &[(i64, i64)]) -> Vec<Option
         last.set(known.or_else(|| visible_header_at(partition, offset)));
         last.get()
     };
-    ranges.iter().map(|(start, end)| Some(precise_time(Offset(*start)..Offset(*end), header_at)?.0)).collect()
+    // A trim can leave the deleted records of a batch in the log.
+    let log_start = partition.positions().log_start;
+    let time = |(start, end): &(i64, i64)| precise_time(Offset(*start).max(log_start)..Offset(*end), header_at);
+    ranges.iter().map(|range| Some(time(range)?.0)).collect()
 }
 
 /// Like [`first_unread_time`], but `None` if the header may differ from the record.

@@ -131,6 +131,8 @@ fn the_lag_in_seconds_is_that_of_the_record_and_not_of_its_batch() {
     let minutes = |group: &Value| (group["group"].to_string(), group["lag_seconds"].as_u64().unwrap() / 300 * 5);
     let found = Vec::from_iter(shell.json("klamm lag --seconds").as_array().unwrap().iter().map(minutes));
     assert_eq!(found, [("\"before\"".into(), 15), ("\"within\"".into(), 5)]);
+    shell.output("klamm topic trim t --before 1 -y");
+    assert_eq!(minutes(&shell.json("klamm lag before --seconds")[0]).1, 5, "a deleted record has no age");
 }
 
 #[test]

@@ -256,6 +256,14 @@ mod tests {
     }
 
     #[test]
+    fn the_limit_of_levels_also_holds_for_fields_that_are_left_out() {
+        let is_parsed = |text: String| Document::parse_only(text.as_bytes(), &["a".into()]).is_some();
+        let nested = |levels: usize| format!(r#"{{"a":1,"z":{}{}}}"#, "[".repeat(levels - 1), "]".repeat(levels - 1));
+        assert_eq!([127, 128].map(nested).map(is_parsed), [true, false]);
+        assert!(is_parsed(format!(r#"{{"a":1,"z":[{}1]}}"#, "{},".repeat(1000))));
+    }
+
+    #[test]
     fn a_value_that_is_too_large_is_an_error_whatever_its_spelling() {
         let text = format!("\u{feff}[{}NaN, \"\\ud83d\"]", "{},".repeat(CONTAINERS_MAX));
         assert_eq!(Document::parse(text.as_bytes()).err(), Some(TooExpensive));

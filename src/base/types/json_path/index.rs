@@ -133,7 +133,7 @@ impl Builder<'_> {
         let mut next = self.parser.known_object().ok()?;
         while let Some(name) = next {
             if depth == 1 && self.only.is_some_and(|wanted| !wanted.iter().any(|wanted| wanted == name)) {
-                self.parser.next_skip().ok()?;
+                self.skip_field()?;
             } else {
                 let name = self.index.add_string(name);
                 self.read_node(name, depth)?;
@@ -143,6 +143,21 @@ impl Builder<'_> {
         let index = &self.index;
         self.open_children[first..].sort_by_key(|position| index.name(*position));
         Some(self.close(first))
+    }
+
+    /// `None` also if the field may be nested too deeply, since the parser has a higher limit.
+    fn skip_field(&mut self) -> Option<()> {
+        let start = self.parser.current_index();
+        self.parser.next_skip().ok()?;
+        let text = self.parser.slice_to_current(start);
+        if text.len() < 2 * LEVELS_MAX || memchr::memchr2_iter(b'[', b'{', text).nth(LEVELS_MAX - 1).is_none() {
+            return Some(());
+        }
+        let mut depths = text.iter().scan(0_usize, |depth, byte| {
+            *depth = (*depth + usize::from(b"[{".contains(byte))).saturating_sub(usize::from(b"]}".contains(byte)));
+            Some(*depth)
+        });
+        depths.all(|depth| depth < LEVELS_MAX).then_some(())
     }
 
     /// Moves the open children from `first` on into the index.
