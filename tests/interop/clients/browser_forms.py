@@ -338,6 +338,11 @@ def a_live_page_that_is_full_says_so_on_the_screen_and_continues() -> None:
         page.driver.quit()
 
 
+def wait_for_more_rows(page: Browser, count: int) -> list[str]:
+    eventually(lambda: len(page.texts(".record summary")) > count)
+    return page.texts(".record summary")
+
+
 @case
 def a_live_page_that_has_resumed_stops_when_it_is_full_and_keeps_its_rows() -> None:
     topic = topic_with(0)
@@ -348,8 +353,11 @@ def a_live_page_that_has_resumed_stops_when_it_is_full_and_keeps_its_rows() -> N
         page.driver.execute_script("window.stop()")
         eventually(lambda: page.texts(".end") == ["Waiting for new records."])
         delivered(producer(), topic, [b"%d" % number for number in range(2100)], partition=0)
-        eventually(lambda: page.texts(".halted a") == ["Continue"])
-        shown = page.texts(".record summary")
+        # A request of the script ends after a second, so a busy machine needs many. Each must bring rows.
+        shown: list[str] = []
+        while len(shown) < 1000:
+            shown = wait_for_more_rows(page, len(shown))
+        assert page.texts(".halted a") == ["Continue"]
         assert shown == [str(number) for number in range(len(shown))]
         page.find(".halted a").click()
         eventually(lambda: page.texts(".record summary")[:1] == [str(len(shown))])
