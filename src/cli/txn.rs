@@ -8,6 +8,7 @@ use crate::client::admin::Suspects;
 use crate::client::{Cluster, Error, check};
 use crate::types::{TimestampMs, parse_duration};
 use clap::Subcommand;
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -113,28 +114,30 @@ async fn hanging(
     let missing = missing_transactions(cluster).await?;
     let coordinated = admin.coordinated_transactions().await.complete()?;
     let mut skipped = Vec::new();
-    let mut suspects = Vec::new();
+    let mut by_leader: BTreeMap<i32, Vec<_>> = BTreeMap::new();
     for found in cluster.metadata(topic.map(|topic| vec![topic])).await?.topics {
         let name = found.name.map(|name| name.to_string()).unwrap_or_default();
         check(found.error_code, None, format!("topic {name}"))?;
         for partition in &found.partitions {
-            let index = partition.partition_index;
-            let key = (name.clone(), index);
-            if partition.leader_id.0 < 0 {
-                skipped.push(key);
-                continue;
-            }
-            let leader = partition.leader_id.0;
-            let mut open = admin.open_transactions(leader, &key).await?;
-            open.retain(|one| {
-                let is_old = u128::try_from(one.idle_ms(position::now())).is_ok_and(|idle| idle >= older.as_millis());
-                is_old && !coordinated.iter().any(|known| known.covers(one.producer_id, one.producer_epoch, &key))
-            });
-            if !open.is_empty() {
-                suspects.push(Suspects { leader, partition: key, open });
+            let key = (name.clone(), partition.partition_index);
+            match partition.leader_id.0 {
+                ..0 => skipped.push(key),
+                leader => by_leader.entry(leader).or_default().push(key),
             }
         }
     }
+    let mut suspects = Vec::new();
+    for (leader, partitions) in by_leader {
+        suspects.extend(admin.suspects(leader, &partitions).await?);
+    }
+    suspects.retain_mut(|Suspects { partition, open, .. }| {
+        open.retain(|one| {
+            let is_old = u128::try_from(one.idle_ms(position::now())).is_ok_and(|idle| idle >= older.as_millis());
+            is_old && !coordinated.iter().any(|known| known.covers(one.producer_id, one.producer_epoch, partition))
+        });
+        !open.is_empty()
+    });
+    suspects.sort_by(|one, other| one.partition.cmp(&other.partition));
     admin.retain_hanging(&mut suspects).await?;
     let mut table = Table::new(&["topic", "partition", "producer id", "epoch", "first offset", "idle seconds"]);
     for Suspects { partition: (name, index), open, .. } in suspects {

@@ -1,11 +1,14 @@
 //! Transactions as the leader of a partition has them. One that no coordinator will complete is *hanging* (KIP-664).
 
-use super::Admin;
+use super::{Admin, by_topic};
 use crate::record::TransactionEnd;
 use crate::{Destination, Error, Partition, check, topic_name};
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use kafka_protocol::messages::{DescribeProducersRequest, ProducerId, WriteTxnMarkersRequest};
+
+/// A response lists all producers of each, also the idle ones.
+const PARTITIONS_PER_REQUEST: usize = 1000;
 
 /// A transaction that is open in a partition.
 #[derive(Clone, Copy)]
@@ -40,21 +43,40 @@ pub struct Suspects {
 impl Admin {
     /// The transactions that are open in a partition.
     pub async fn open_transactions(&self, leader: i32, partition: &Partition) -> Result<Vec<OpenTransaction>, Error> {
-        let (topic, index) = partition;
-        let wanted = TopicRequest::default().with_name(topic_name(topic)).with_partition_indexes(vec![*index]);
-        let request = DescribeProducersRequest::default().with_topics(vec![wanted]);
-        let response = self.ask(Destination::Broker(leader), |_| request).await?;
+        Ok(self
+            .suspects(leader, std::slice::from_ref(partition))
+            .await?
+            .into_iter()
+            .flat_map(|found| found.open)
+            .collect())
+    }
+
+    /// Those among the partitions of a leader that have open transactions.
+    pub async fn suspects(&self, leader: i32, partitions: &[Partition]) -> Result<Vec<Suspects>, Error> {
         let mut all = Vec::new();
-        for found in response.topics.into_iter().flat_map(|topic| topic.partitions) {
-            check(found.error_code, found.error_message.as_deref(), format!("{topic}-{index}"))?;
-            let open = found.active_producers.iter().filter(|producer| producer.current_txn_start_offset >= 0);
-            all.extend(open.map(|producer| OpenTransaction {
-                producer_id: producer.producer_id.0,
-                producer_epoch: producer.producer_epoch,
-                first_offset: producer.current_txn_start_offset,
-                last_timestamp_ms: producer.last_timestamp,
-                coordinator_epoch: producer.coordinator_epoch,
-            }));
+        for some in partitions.chunks(PARTITIONS_PER_REQUEST) {
+            let topic = |name, indexes| TopicRequest::default().with_name(name).with_partition_indexes(indexes);
+            let topics = by_topic(some.iter().map(|partition| (partition, ())), |index, ()| index, topic);
+            let request = DescribeProducersRequest::default().with_topics(topics);
+            for topic in self.ask(Destination::Broker(leader), |_| request).await?.topics {
+                for found in topic.partitions {
+                    let (name, index) = (topic.name.as_str(), found.partition_index);
+                    check(found.error_code, found.error_message.as_deref(), format!("{name}-{index}"))?;
+                    let open = found.active_producers.iter().filter(|producer| producer.current_txn_start_offset >= 0);
+                    let open = Vec::from_iter(open.map(|producer| OpenTransaction {
+                        producer_id: producer.producer_id.0,
+                        producer_epoch: producer.producer_epoch,
+                        first_offset: producer.current_txn_start_offset,
+                        last_timestamp_ms: producer.last_timestamp,
+                        coordinator_epoch: producer.coordinator_epoch,
+                    }));
+                    all.extend((!open.is_empty()).then(|| Suspects {
+                        leader,
+                        partition: (name.to_owned(), index),
+                        open,
+                    }));
+                }
+            }
         }
         Ok(all)
     }
