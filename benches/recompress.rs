@@ -20,6 +20,7 @@ const RULES: Rules = Rules {
     now: NOW,
     strictness: Strictness::Full,
     compacted: None,
+    observer: None,
 };
 
 /// Typical application data: JSON of about 200 bytes with a few different digits.

@@ -34,6 +34,7 @@ fn rules(strictness: Strictness) -> Rules<'static> {
         now: NOW,
         strictness,
         compacted: None,
+        observer: None,
     }
 }
 

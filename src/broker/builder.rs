@@ -32,8 +32,12 @@ write = true
 /// Turns the schema registry on if this build has it, and then returns the address.
 pub(super) fn add_registry(config: &mut BrokerConfig, address: SocketAddr) -> Option<SocketAddr> {
     let address = cfg!(feature = "console").then_some(address)?;
-    config.admin.registry_listen = Some(config::HostPort { host: address.ip().to_string(), port: address.port() });
+    config.admin.registry_listen = Some(host_and_port(address));
     Some(address)
+}
+
+pub(super) fn host_and_port(address: SocketAddr) -> config::HostPort {
+    config::HostPort { host: address.ip().to_string(), port: address.port() }
 }
 
 /// Why a broker could not be built and started.
@@ -96,6 +100,7 @@ pub struct Builder {
     pub(super) flags: Flags,
     pub(super) topics: Vec<StartTopic>,
     pub(super) secured: Secured,
+    pub(super) ingest_port: Option<u16>,
     mirrors: Vec<MirrorConfig>,
     backup_url: Option<String>,
 }
@@ -130,6 +135,12 @@ impl Builder {
     /// Requires clients to log in, and adds a user. They can use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.
     pub fn user(mut self, name: impl Into<String>, password: impl Into<String>) -> Builder {
         self.secured.users.push((name.into(), password.into()));
+        self
+    }
+
+    /// Takes records over HTTP on this port of 127.0.0.1, and in a cluster on the following ones too. Port 0 selects free ports.
+    pub fn ingest(mut self, port: u16) -> Builder {
+        self.ingest_port = Some(port);
         self
     }
 
@@ -201,6 +212,9 @@ impl Builder {
         let text = if self.is_ephemeral { EPHEMERAL } else { "" };
         let mut config = BrokerConfig::parse("the broker's own settings", text, &self.flags)?;
         config.mirrors.append(&mut self.mirrors);
+        if let Some(port) = self.ingest_port {
+            config.admin.ingest.listen = Some(host_and_port((Ipv4Addr::LOCALHOST, port).into()));
+        }
         if self.is_ephemeral {
             // Only a single broker can be reset.
             config.close_unprotected_controller();

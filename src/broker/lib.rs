@@ -113,6 +113,8 @@ pub struct Broker {
     admin: Option<Admin>,
     #[cfg(feature = "console")]
     registry: Option<http::RegistryListener>,
+    #[cfg(feature = "console")]
+    ingest: Option<http::IngestListener>,
     supervisor: Supervisor,
     /// The data directory of an ephemeral broker, removed on drop.
     temporary: Option<Temporary>,
@@ -179,6 +181,14 @@ impl Broker {
     pub fn registry_address(&self) -> Option<SocketAddr> {
         #[cfg(feature = "console")]
         return self.registry.as_ref().map(http::RegistryListener::address);
+        #[cfg(not(feature = "console"))]
+        None
+    }
+
+    /// The address that takes records over HTTP, if that is on.
+    pub fn ingest_address(&self) -> Option<SocketAddr> {
+        #[cfg(feature = "console")]
+        return self.ingest.as_ref().map(http::IngestListener::address);
         #[cfg(not(feature = "console"))]
         None
     }
@@ -269,6 +279,11 @@ impl Broker {
     /// # Errors
     /// Some data could not be written. The next start recovers it.
     pub async fn shutdown(mut self) -> Result<(), Error> {
+        // First, so that the requests in progress can still be stored.
+        #[cfg(feature = "console")]
+        if let Some(ingest) = self.ingest.take() {
+            ingest.stop().await;
+        }
         self.lifecycle.leave().await;
         if let Some(controller) = &self.controller {
             controller.quorum().resign().await;

@@ -102,7 +102,8 @@ pub(super) async fn serve_admin(
     let has_console = cfg!(feature = "console");
     let of_admin = config.admin.listen.as_ref().zip(config.admin.key_only_for_console().map(|key| ("admin", key)));
     let of_registry = config.admin.registry_listen.as_ref().zip(Some(("registry", "listen")));
-    if !has_console && let Some((address, (section, key))) = of_admin.or(of_registry) {
+    let of_ingest = config.admin.ingest.listen.as_ref().zip(Some(("ingest", "listen")));
+    if !has_console && let Some((address, (section, key))) = of_admin.or(of_registry).or(of_ingest) {
         let reason = format!("[{section}] {key} needs Klamm's feature `console`: turn it on, or remove the setting");
         return Err(Error::Listen {
             address: address.to_string(),
@@ -128,20 +129,21 @@ pub(super) async fn serve_admin(
     }
 }
 
-/// Opens the listener of the schema registry. A node that is only a controller has none.
+/// Opens the listener of the schema registry, or that for records. A node that is only a controller has neither.
 #[cfg(feature = "console")]
-pub(super) async fn serve_registry(
+pub(super) async fn serve_http<T>(
+    (wanted, name): (Option<&HostPort>, &str),
     config: &BrokerConfig,
     listener_security: &[Arc<ListenerSecurity>],
-) -> Result<Option<crate::http::RegistryListener>, Error> {
+    serve: fn(tokio::net::TcpListener, &BrokerConfig, &[Arc<ListenerSecurity>]) -> io::Result<T>,
+) -> Result<Option<T>, Error> {
     let is_broker = config.listeners.iter().any(|listener| !listener.is_for_controllers);
-    let Some(wanted) = config.admin.registry_listen.as_ref().filter(|_| is_broker) else { return Ok(None) };
-    let served = bind_http(wanted)
-        .await
-        .and_then(|listener| crate::http::RegistryListener::serve(listener, config, listener_security));
-    let registry = served.map_err(|source| Error::Listen { address: wanted.to_string(), source })?;
-    info!(address = %registry.address(), "schema registry ready");
-    Ok(Some(registry))
+    let Some(wanted) = wanted.filter(|_| is_broker) else { return Ok(None) };
+    let bound = bind_http(wanted).await;
+    let served = bound.and_then(|listener| Ok((listener.local_addr()?, serve(listener, config, listener_security)?)));
+    let (address, served) = served.map_err(|source| Error::Listen { address: wanted.to_string(), source })?;
+    info!(%address, "{name} ready");
+    Ok(Some(served))
 }
 
 async fn bind_http(wanted: &HostPort) -> io::Result<tokio::net::TcpListener> {

@@ -36,7 +36,14 @@ impl Broker {
         let bound = listeners.iter().chain(&for_nodes).map(|opened| opened.bound.clone()).collect();
         let admin = serve_admin(&config, &listener_security, &supervisor.stop).await?;
         #[cfg(feature = "console")]
-        let registry = super::listeners::serve_registry(&config, &listener_security).await?;
+        let (registry, ingest) = {
+            use super::listeners::serve_http;
+            use crate::http::{IngestListener, RegistryListener};
+            let of_registry = (config.admin.registry_listen.as_ref(), "schema registry");
+            let of_ingest = (config.admin.ingest.listen.as_ref(), "ingest listener");
+            let registry = serve_http(of_registry, &config, &listener_security, RegistryListener::serve).await?;
+            (registry, serve_http(of_ingest, &config, &listener_security, IngestListener::serve).await?)
+        };
         let unless_started = supervisor.stop.clone().drop_guard();
         // The clients of a single broker have no other address, so they wait. The listeners of a controller are for nodes.
         let closing = if config.cluster.is_some() { &listeners[..] } else { &[] };
@@ -75,6 +82,8 @@ impl Broker {
                 admin,
                 #[cfg(feature = "console")]
                 registry,
+                #[cfg(feature = "console")]
+                ingest,
                 supervisor,
                 temporary: None,
                 authority: None,
@@ -164,11 +173,13 @@ impl Broker {
 
     async fn serve(&self, listeners: Vec<Opened>) -> Result<(), Error> {
         #[cfg(feature = "console")]
-        let registry = self
-            .registry
-            .as_ref()
-            .zip(self.services.broker.clone())
-            .map(|(listener, services)| listener.open(services));
+        let registry = self.services.broker.as_ref().and_then(|services| {
+            let registry = self.registry.as_ref().map(|listener| listener.open(services.clone()));
+            self.supervisor.run(crate::http::follow_contracts(services.clone(), registry.clone()));
+            self.supervisor.run(services.clone().report_breaches());
+            self.ingest.iter().for_each(|listener| listener.open(services.clone()));
+            registry
+        });
         for opened in listeners {
             self.server.serve(opened.socket, opened.security);
         }

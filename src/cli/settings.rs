@@ -3,6 +3,7 @@
 use super::connection::suggestions::similar_group;
 use super::output::secrets::{HIDDEN, is_secret};
 use super::output::{Output, Table, cells, report_done};
+use super::topic::contract::Consent;
 use super::{ConnectionOptions, Failure, printable, units, usage, with_cluster};
 use crate::client::{Cluster, Destination, Error, Refused, check, text};
 use crate::types::text::compact_duration;
@@ -165,6 +166,8 @@ pub(super) struct Set {
     #[arg(required = true, value_name = "NAME=VALUE|NAME=")]
     changes: Vec<String>,
     #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
     connection: ConnectionOptions,
     // Accepted like in `topic alter`, so that a script can pass the same options to all commands.
     #[command(flatten)]
@@ -260,6 +263,10 @@ fn source(code: i8) -> &'static str {
 
 pub(super) fn set(arguments: &Set) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
+        let is_topic = arguments.resource_type == ResourceType::Topic;
+        if is_topic && !arguments.consent.to_alter(cluster, &arguments.name, &arguments.changes).await? {
+            return Ok(ExitCode::SUCCESS);
+        }
         alter(cluster, arguments.resource_type, &arguments.name, &arguments.changes).await?;
         suggest_group(cluster, arguments.resource_type, &arguments.name).await;
         let mut changes = arguments.changes.iter().filter_map(|change| change.split_once('='));

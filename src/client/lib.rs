@@ -70,7 +70,7 @@ pub use error::{DamagedBatch, Error, Refused, check};
 pub use member::{Member, MemberState};
 pub use probe::{Probe, probe};
 pub use produce_batch::ProduceError;
-pub use producer::{Message, Producer};
+pub use producer::{Message, Producer, ProducerIdentity, record_bytes_max};
 pub use reader::{Event, ReadOptions, Reader};
 pub use replica_logs::LeaderlessPartition;
 pub use router::{Destination, Leaders, Router, Topology};

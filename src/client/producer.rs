@@ -28,6 +28,7 @@ const BUFFERED_BYTES_MAX: usize = 8 << 20;
 const RECORD_OVERHEAD_BYTES: usize = 36;
 const HEADER_OVERHEAD_BYTES: usize = 10;
 const ALL_REPLICAS: i16 = -1;
+const UNKNOWN_OFFSET: i64 = -1;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// How long a producer inside a broker waits for its ID.
 const BROKER_IDENTITY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -45,19 +46,39 @@ pub struct Producer {
     identity: Option<(ProducerId, ProducerEpoch)>,
     sequences: Vec<Sequence>,
     /// The buffered batches by partition.
-    batches: BTreeMap<i32, BatchBuilder>,
+    batches: BTreeMap<i32, Buffered>,
     buffered_bytes: usize,
     /// The size of the records of a batch that no further record may exceed.
     batch_bytes_max: usize,
+    /// The room for the next batch.
+    expected_bytes: usize,
     /// The size above which a batch is compressed.
     limit_bytes: Option<usize>,
     /// Determines the partition of records without a key.
     keyless: usize,
     partitioner: Partitioner,
     sent: u64,
+    /// The number of records that were buffered so far, which is also the number of the next one.
+    written: u64,
+    /// The number of the record that a broker has refused.
+    refused: Option<u64>,
+    /// For each record, if the caller wants them.
+    places: Option<Vec<(i32, Offset)>>,
     on_wait: fn(&Error),
     /// The connections for `acks=0`, by broker. A broker reports an error only by closing one, which a pool would hide.
     connections: BTreeMap<i32, Connection>,
+}
+
+/// The ID of an idempotent producer with its sequence numbers, for the next producer of the same topic.
+#[derive(Debug)]
+pub struct ProducerIdentity((ProducerId, ProducerEpoch), Vec<Sequence>);
+
+/// A batch that is not acknowledged yet.
+#[derive(Debug)]
+struct Buffered {
+    batch: BatchBuilder,
+    /// The number of each record.
+    numbers: Vec<u64>,
 }
 
 /// A record to write.
@@ -93,11 +114,49 @@ impl Producer {
     /// # Errors
     /// The topic does not exist.
     pub async fn with_router(router: Router, topic: &str) -> Result<Producer, Error> {
-        let timeout = router.timeout();
-        let identity = identity(&router.with_timeout(BROKER_IDENTITY_TIMEOUT)).await.ok().flatten();
-        let delivery_timeout = if identity.is_some() { timeout } else { Duration::ZERO };
-        let settings = Settings { timeout, delivery_timeout, ..Settings::default() };
-        Producer::start(router, settings, identity, None, topic).await
+        let delivery_timeout = router.timeout();
+        Producer::resume(router, topic, delivery_timeout, None).await
+    }
+
+    /// Like [`with_router`](Producer::with_router), but continues an earlier producer, because brokers keep each ID for a day.
+    ///
+    /// # Errors
+    /// The topic does not exist.
+    pub async fn resume(
+        router: Router,
+        topic: &str,
+        delivery_timeout: Duration,
+        earlier: Option<ProducerIdentity>,
+    ) -> Result<Producer, Error> {
+        let (identity, mut sequences) = match earlier {
+            Some(ProducerIdentity(identity, sequences)) => (Some(identity), sequences),
+            None => {
+                (Box::pin(identity(&router.with_timeout(BROKER_IDENTITY_TIMEOUT))).await.ok().flatten(), Vec::new())
+            }
+        };
+        let delivery_timeout = if identity.is_some() { delivery_timeout } else { Duration::ZERO };
+        let settings = Settings { timeout: router.timeout(), delivery_timeout, ..Settings::default() };
+        let producer = Producer::start(router, settings, identity, None, topic).await?;
+        sequences.resize(producer.sequences.len().max(sequences.len()), Sequence(0));
+        Ok(Producer { sequences, ..producer })
+    }
+
+    /// Ends a producer. Returns its identity if all its records are acknowledged, and what [`keep_places`](Producer::keep_places) kept.
+    pub fn finish(self) -> (Option<ProducerIdentity>, Vec<(i32, Offset)>) {
+        let identity = self.identity.filter(|_| self.sent == self.written);
+        (identity.map(|identity| ProducerIdentity(identity, self.sequences)), self.places.unwrap_or_default())
+    }
+
+    /// Says that the first batch will have so many bytes, so that it need not grow.
+    #[must_use]
+    pub fn expect_bytes(self, bytes: usize) -> Producer {
+        Producer { expected_bytes: bytes.min(BATCH_BYTES_MAX), ..self }
+    }
+
+    /// Keeps the partition and the offset of each record, in the order of writing.
+    #[must_use]
+    pub fn keep_places(self) -> Producer {
+        Producer { places: Some(Vec::new()), ..self }
     }
 
     async fn start(
@@ -118,10 +177,14 @@ impl Producer {
             batches: BTreeMap::new(),
             buffered_bytes: 0,
             batch_bytes_max: BATCH_BYTES_MAX,
+            expected_bytes: 0,
             limit_bytes: None,
             keyless: 0,
             partitioner: Partitioner::default(),
             sent: 0,
+            written: 0,
+            refused: None,
+            places: None,
             on_wait: |_| {},
             connections: BTreeMap::new(),
         };
@@ -174,6 +237,11 @@ impl Producer {
         self.sent
     }
 
+    /// The first record that a broker has named in its refusal of a batch, counted from 0 in the order of writing.
+    pub fn refused_record(&self) -> Option<u64> {
+        self.refused
+    }
+
     /// Buffers a record, and flushes the buffer if it is large enough.
     ///
     /// # Errors
@@ -203,21 +271,25 @@ impl Producer {
                 self.leaders.len()
             )));
         }
-        let bytes = |field: Option<&[u8]>| field.map_or(0, <[u8]>::len);
-        let headers_bytes: usize =
-            headers.iter().map(|(name, value)| name.as_ref().len() + bytes(*value) + HEADER_OVERHEAD_BYTES).sum();
-        let message_bytes = bytes(message.key) + bytes(message.value) + headers_bytes + RECORD_OVERHEAD_BYTES;
+        let message_bytes = record_bytes_max(message.key, message.value, headers);
         if self
             .batches
             .get(&partition)
-            .is_some_and(|batch| batch.records_bytes() + message_bytes > self.batch_bytes_max)
+            .is_some_and(|Buffered { batch, .. }| batch.records_bytes() + message_bytes > self.batch_bytes_max)
         {
             // Boxed, because the future of a flush is large, and callers would move it for every record.
             Box::pin(self.flush()).await?;
         }
         let compression = self.settings.compression;
-        let batch =
-            self.batches.entry(partition).or_insert_with(|| BatchBuilder::new(Offset::ZERO).compression(compression));
+        let begin = || Buffered {
+            batch: BatchBuilder::new(Offset::ZERO)
+                .compression(compression)
+                .reserve(std::mem::take(&mut self.expected_bytes)),
+            numbers: Vec::new(),
+        };
+        let Buffered { batch, numbers } = self.batches.entry(partition).or_insert_with(begin);
+        numbers.push(self.written);
+        self.written += 1;
         let before = batch.records_bytes();
         batch.append_with_raw_headers(TimestampMs(message.timestamp), message.key, message.value, headers);
         if let Some(limit) = self.limit_bytes {
@@ -269,19 +341,19 @@ impl Producer {
     }
 
     /// Assigns producer ID and sequence numbers to batches, if the producer is idempotent.
-    fn with_sequences(&mut self, batches: BTreeMap<i32, BatchBuilder>) -> BTreeMap<i32, BatchBuilder> {
+    fn with_sequences(&mut self, batches: BTreeMap<i32, Buffered>) -> BTreeMap<i32, Buffered> {
         let Some((id, epoch)) = self.identity else { return batches };
-        let with_sequence = |(partition, batch): (i32, BatchBuilder)| {
+        let with_sequence = |(partition, Buffered { batch, numbers }): (i32, Buffered)| {
             let sequence = &mut self.sequences[partition as usize];
             let first = std::mem::replace(sequence, sequence.plus(batch.record_count()));
-            (partition, batch.producer(id, epoch, first))
+            (partition, Buffered { batch: batch.producer(id, epoch, first), numbers })
         };
         batches.into_iter().map(with_sequence).collect()
     }
 
     async fn try_send(
         &mut self,
-        unsent: &mut BTreeMap<i32, BatchBuilder>,
+        unsent: &mut BTreeMap<i32, Buffered>,
         last_error: Option<&Error>,
     ) -> Result<(), Error> {
         if last_error.is_some() || self.has_unlisted_leader(unsent) {
@@ -298,16 +370,16 @@ impl Producer {
 
     /// Whether a leader of these batches is no longer among the router's brokers, which its other users update too. A request to it would
     /// fail without a retry.
-    fn has_unlisted_leader(&self, batches: &BTreeMap<i32, BatchBuilder>) -> bool {
+    fn has_unlisted_leader(&self, batches: &BTreeMap<i32, Buffered>) -> bool {
         let brokers = self.router.brokers();
         let mut leaders = batches.keys().filter_map(|partition| self.leaders.get(*partition as usize));
         leaders.any(|leader| *leader >= 0 && !brokers.contains(leader))
     }
 
     /// Sends the batches to their leaders, and removes acknowledged ones from `unsent`.
-    async fn send(&mut self, unsent: &mut BTreeMap<i32, BatchBuilder>) -> Result<(), Error> {
+    async fn send(&mut self, unsent: &mut BTreeMap<i32, Buffered>) -> Result<(), Error> {
         let mut by_leader: BTreeMap<i32, Vec<PartitionProduceData>> = BTreeMap::new();
-        for (partition, batch) in &*unsent {
+        for (partition, Buffered { batch, .. }) in &*unsent {
             let data = PartitionProduceData::default().with_index(*partition).with_records(Some(batch.build()));
             by_leader.entry(self.leader(*partition)?).or_default().push(data);
         }
@@ -329,7 +401,7 @@ impl Producer {
                 };
                 let _sent = connection.send(|_| request).await?;
                 self.connections.insert(leader, connection);
-                indexes.iter().for_each(|index| self.count_sent(unsent.remove(index)));
+                indexes.iter().for_each(|index| self.count_sent(unsent, *index, UNKNOWN_OFFSET));
                 continue;
             }
             let response = self.router.ask(Destination::Broker(leader), |_| request).await?;
@@ -337,16 +409,20 @@ impl Producer {
                 // A duplicate means that an earlier attempt succeeded and only its response was lost.
                 let is_written = [0, ErrorCode::DuplicateSequenceNumber.code()].contains(&partition.error_code);
                 if is_written {
-                    self.count_sent(unsent.remove(&partition.index));
+                    self.count_sent(unsent, partition.index, partition.base_offset);
                     continue;
                 }
                 let of_record =
                     partition.record_errors.first().and_then(|error| error.batch_index_error_message.as_deref());
-                let message = partition.error_message.as_deref().or(of_record);
+                // The summary counts records within the batch, which the caller does not know.
+                let message = of_record.or(partition.error_message.as_deref());
+                let position =
+                    partition.record_errors.first().and_then(|error| usize::try_from(error.batch_index).ok());
+                let number = position.and_then(|at| unsent.get(&partition.index)?.numbers.get(at).copied());
                 let found = check(partition.error_code, message, format!("{}-{}", self.topic, partition.index));
                 // Other errors take precedence: a new producer ID could duplicate batches that may have been written.
                 if refused.as_ref().err().is_none_or(is_out_of_order) {
-                    refused = found;
+                    (refused, self.refused) = (found, number);
                 }
             }
         }
@@ -367,8 +443,15 @@ impl Producer {
         self.leaders.get(partition as usize).copied().ok_or_else(missing)
     }
 
-    fn count_sent(&mut self, batch: Option<BatchBuilder>) {
-        self.sent += batch.map_or(0, |batch| u64::try_from(batch.record_count()).unwrap_or(0));
+    fn count_sent(&mut self, unsent: &mut BTreeMap<i32, Buffered>, partition: i32, base_offset: i64) {
+        let Some(Buffered { numbers, .. }) = unsent.remove(&partition) else { return };
+        self.sent += numbers.len() as u64;
+        let Some(places) = &mut self.places else { return };
+        places.resize(self.written as usize, (partition, Offset(UNKNOWN_OFFSET)));
+        for (position, number) in (0..).zip(numbers) {
+            places[number as usize] =
+                (partition, Offset(if base_offset < 0 { base_offset } else { base_offset + position }));
+        }
     }
 
     async fn find_leaders(&mut self) -> Result<(), Error> {
@@ -382,6 +465,17 @@ impl Producer {
         self.sequences.resize(self.leaders.len().max(self.sequences.len()), Sequence(0));
         Ok(())
     }
+}
+
+/// The most that a record takes in a batch without compression.
+pub fn record_bytes_max(
+    key: Option<&[u8]>,
+    value: Option<&[u8]>,
+    headers: &[(impl AsRef<[u8]>, Option<&[u8]>)],
+) -> usize {
+    let bytes = |field: Option<&[u8]>| field.map_or(0, <[u8]>::len);
+    let of_headers = headers.iter().map(|(name, value)| name.as_ref().len() + bytes(*value) + HEADER_OVERHEAD_BYTES);
+    bytes(key) + bytes(value) + of_headers.sum::<usize>() + RECORD_OVERHEAD_BYTES
 }
 
 /// Whether the broker expects a different sequence number.

@@ -143,7 +143,12 @@ pub(super) fn encode<R: Request>(request: &R, header: Header) -> Result<BytesMut
         .with_request_api_version(version)
         .with_correlation_id(header.correlation_id)
         .with_client_id(Some(header.client_id));
-    let mut frame = BytesMut::new();
+    // A frame that grows would copy its batches once more.
+    let has_batches = R::KEY == kafka_protocol::messages::ApiKey::Produce as i16;
+    let size = has_batches
+        .then(|| header.compute_size(R::header_version(version)).ok().zip(request.compute_size(version).ok()));
+    let mut frame =
+        BytesMut::with_capacity(size.flatten().map_or(0, |(header, body)| size_of::<i32>() + header + body));
     frame.put_i32(0);
     let encoded =
         header.encode(&mut frame, R::header_version(version)).and_then(|()| request.encode(&mut frame, version));

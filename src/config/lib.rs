@@ -28,8 +28,8 @@ use klamm_base::{system, types};
 
 pub use dynamic::client_metrics::check as check_client_metrics;
 pub use dynamic::describe::{
-    ConfigEntry, ConfigSource, broker_entries, client_metrics_entries, default_broker_entries, group_entries,
-    listener_entries, topic_entries,
+    ConfigEntry, ConfigSource, all_topic_entries, broker_entries, client_metrics_entries, default_broker_entries,
+    group_entries, listener_entries, topic_entries, wanted_topic_entries,
 };
 pub use dynamic::listener_stores::listener_of_store;
 pub use dynamic::origins::{NativeEntry, Origin, native_entries, origin};
@@ -41,9 +41,11 @@ pub use model::authorizer::AuthorizerConfig;
 pub use model::broker::{BrokerConfig, CleanerLimits, QuotasConfig, SyncMode, TransactionsConfig};
 pub use model::cluster::ClusterConfig;
 pub use model::compression::CompressedBatches;
+pub use model::contract::{Action, Checks, Contract};
 pub use model::groups::{
     ConsumerGroupsConfig, ConsumerTimes, GroupsConfig, MigrationPolicy, ShareGroupsConfig, StreamsGroupSettings,
 };
+pub use model::ingest::{IngestConfig, SignatureScheme, Webhook};
 pub use model::limits::{MaxMemory, MaxSize};
 pub use model::listeners::listener::{HostPort, Listener, Protocol};
 pub use model::listeners::outgoing::OutgoingConfig;

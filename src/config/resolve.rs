@@ -85,6 +85,9 @@ impl BrokerConfig {
             }
         }
         check_bucket(&settings, &native)?;
+        if native.admin.ingest.listen.is_none() && !native.admin.ingest.webhooks.is_empty() {
+            return Err(Error::Together("a webhook needs a listener: set listen under [ingest]".into()));
+        }
         let log = LogConfig::from_settings(&settings).map_err(|error| Error::Together(error.to_string()))?;
         let mut config = BrokerConfig {
             node_id: voters::node_id(&settings),
@@ -221,10 +224,11 @@ fn check_passwords_stay_encrypted(config: &BrokerConfig) -> Result<(), Error> {
     let has_logins = admin.admits_kafka_users() || listeners.iter().any(|one| one.sasl.is_some());
     let console = admin.listen.as_ref().filter(is_remote).filter(|_| admin.admits_kafka_users());
     let registry = admin.registry_listen.as_ref().filter(is_remote).filter(|_| has_registry && has_logins);
-    let (door, address) = match (registry, console) {
-        (Some(address), _) => ("schema registry", address),
-        (None, Some(address)) => ("console", address),
-        (None, None) => return Ok(()),
+    let has_sasl = listeners.iter().any(|one| one.sasl.is_some());
+    let ingest = admin.ingest.listen.as_ref().filter(is_remote).filter(|_| has_registry && has_sasl);
+    let doors = [("schema registry", registry), ("console", console), ("ingest listener", ingest)];
+    let Some((door, address)) = doors.into_iter().find_map(|(door, address)| Some((door, address?))) else {
+        return Ok(());
     };
     Err(Error::Together(format!(
         "clients use TLS, but the {door} on {address} would take their logins from other machines over plain HTTP. Add tls = true \

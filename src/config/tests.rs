@@ -77,7 +77,7 @@ fn tables_are_sorted_and_have_valid_defaults() {
 #[test]
 fn topic_settings_inherit_from_broker_settings_of_the_same_type() {
     let broker = BrokerConfig::default();
-    for topic in TOPIC_SETTINGS.iter().filter(|topic| topic.visibility != Visibility::Internal) {
+    for topic in TOPIC_SETTINGS.iter().filter(|topic| topic.visibility == Visibility::Shown) {
         let Some(broker_name) = topic.broker_name else {
             let is_log_setting = topic.disposition == Disposition::Served
                 && topic.name != super::tables::topic_table::TAKES_DEAD_LETTERS

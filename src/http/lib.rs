@@ -1,4 +1,4 @@
-//! The admin listener: an HTTP server for the console, Prometheus metrics and health checks. `registry` has a listener of its own.
+//! The admin listener: an HTTP server for the console, Prometheus metrics and health checks. `registry` and `ingest` have their own.
 //!
 //! Invariants:
 //! * except for changes, it takes no lock that an append takes;
@@ -27,6 +27,8 @@ mod faults;
 mod gate;
 mod health;
 mod history;
+#[cfg(feature = "console")]
+mod ingest;
 mod lag;
 mod listener;
 mod metrics;
@@ -42,15 +44,21 @@ mod viewer;
 mod without_console;
 
 #[cfg(feature = "console")]
-pub use registry::RegistryListener;
+pub use ingest::IngestListener;
+#[cfg(feature = "console")]
+pub use registry::{RegistryListener, follow_contracts};
 
-use klamm_base::{record, runtime, system, types};
+#[cfg(feature = "console")]
+use klamm_base::record;
+use klamm_base::{runtime, system, types};
 use klamm_client as client;
 use klamm_client::security;
 use klamm_config as config;
 use klamm_coordinator as coordinator;
 use klamm_kraft as kraft;
 use klamm_partition as partition;
+#[cfg(feature = "console")]
+use klamm_protocol::quota;
 use klamm_protocol::{client_metrics, metadata, wire};
 use klamm_server as server;
 use klamm_services::{mirror, share_partition, tier};
@@ -76,12 +84,11 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use connections::Peer;
 #[cfg(feature = "console")]
 use console::Searches;
 use gate::{Door, Gate, guard, only_operators};
 use history::History;
-use listener::LimitedListener;
+use listener::{LimitedListener, Served};
 use parking_lot::Mutex;
 use std::io;
 use std::net::SocketAddr;
@@ -90,15 +97,12 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
-use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::AbortOnDropHandle;
 #[cfg(not(feature = "console"))]
 use without_console as console;
 
-/// The time for responses that are in progress when the broker has stopped.
-const LAST_RESPONSES_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a page or a sample waits for a broker.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(3);
 /// After this time, workers that start no task count as stalled.
@@ -177,10 +181,8 @@ struct AdminState {
 
 /// The admin listener. Dropping it closes the listener.
 pub struct Admin {
-    address: SocketAddr,
     state: Arc<AdminState>,
-    served: JoinHandle<io::Result<()>>,
-    end: DropGuard,
+    served: Served,
     _thread: DropGuard,
 }
 
@@ -197,7 +199,7 @@ impl Admin {
         security: &[Arc<ListenerSecurity>],
         stop: CancellationToken,
     ) -> io::Result<Admin> {
-        let (address, end) = (listener.local_addr()?, CancellationToken::new());
+        let address = listener.local_addr()?;
         let state = Arc::new(AdminState {
             running: OnceLock::new(),
             stop,
@@ -218,30 +220,24 @@ impl Admin {
             .route("/livez", get(async || "the process answers\n"))
             .route("/readyz", get(serve_ready))
             .route("/healthz", get(serve_health))
-            .layer(from_fn(connections::track))
-            .with_state(state.clone())
-            .into_make_service_with_connect_info::<Peer>();
+            .with_state(state.clone());
         let (listener, thread_end) = (listener.into_std()?, CancellationToken::new());
         let thread = runtime::start_side_thread("admin", thread_end.clone())?;
         let (_entered, thread_end) = (thread.enter(), thread_end.drop_guard());
         let listener = TcpListener::from_std(listener)?;
         let tls = security.get(config.listeners.len()).cloned();
         let listener = LimitedListener::new(listener, tls, &state.gate, connections::CONNECTIONS_MAX);
-        let served = axum::serve(listener, router).with_graceful_shutdown(end.clone().cancelled_owned());
-        let served = tokio::spawn(served.into_future());
-        Ok(Admin { address, state, served, end: end.drop_guard(), _thread: thread_end })
+        Ok(Admin { state, served: Served::new(listener, router)?, _thread: thread_end })
     }
 
     /// The address on which it listens.
     pub fn address(&self) -> SocketAddr {
-        self.address
+        self.served.address
     }
 
     /// Completes responses that are in progress and closes the listener.
     pub async fn stop(self) {
-        drop(self.end);
-        // A client that does not read its response must not delay the shutdown.
-        let _ = timeout(LAST_RESPONSES_TIMEOUT, self.served).await;
+        self.served.stop().await;
     }
 
     /// Makes a started broker available to the handlers, and starts to sample its history.

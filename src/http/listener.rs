@@ -1,10 +1,12 @@
-//! Accepts connections to the console, metrics and health checks. Their number is limited, to leave file descriptors for Kafka clients.
+//! Accepts HTTP connections. Their number is limited, to leave file descriptors for Kafka clients.
 
-use super::connections::{Connections, Peer};
+use super::connections::{self, Connections, Peer};
 use super::gate::Gate;
 use crate::runtime::logging::debug;
 use crate::security::{ListenerSecurity, Tls};
+use axum::Router;
 use axum::extract::connect_info::Connected;
+use axum::middleware::from_fn;
 use axum::serve::{IncomingStream, Listener};
 use std::io;
 use std::net::SocketAddr;
@@ -15,13 +17,13 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::task::JoinSet;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
-use tokio_util::sync::{DropGuard, WaitForCancellationFutureOwned};
+use tokio_util::sync::{CancellationToken, DropGuard, WaitForCancellationFutureOwned};
 
 /// Connections that have made room for others, but are not closed yet.
 const CLOSING_MAX: usize = 16;
@@ -29,6 +31,32 @@ const CLOSING_MAX: usize = 16;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time limit of a TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time for responses that are in progress when a listener closes.
+const LAST_RESPONSES_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A listener whose requests are served. Dropping it closes the listener.
+pub(super) struct Served {
+    pub(super) address: SocketAddr,
+    task: JoinHandle<io::Result<()>>,
+    end: DropGuard,
+}
+
+impl Served {
+    /// Serves on the current runtime.
+    pub(super) fn new(listener: LimitedListener, router: Router) -> io::Result<Served> {
+        let (address, end) = (listener.local_addr()?, CancellationToken::new());
+        let service = router.layer(from_fn(connections::track)).into_make_service_with_connect_info::<Peer>();
+        let served = axum::serve(listener, service).with_graceful_shutdown(end.clone().cancelled_owned());
+        Ok(Served { address, task: tokio::spawn(served.into_future()), end: end.drop_guard() })
+    }
+
+    /// Completes responses that are in progress and closes the listener.
+    pub(super) async fn stop(self) {
+        drop(self.end);
+        // A client that does not read its response must not delay the shutdown.
+        let _ = timeout(LAST_RESPONSES_TIMEOUT, self.task).await;
+    }
+}
 
 /// A listener with a limited number of connections, optionally with TLS.
 pub(super) struct LimitedListener {

@@ -287,7 +287,7 @@ impl PartitionManager {
         let changes = image.topic_map().changes_since(&before.applied);
         // Deleted topics go first: a new topic may have the same name, and needs the directory.
         let mut remaining = HostedTopics::clone(&before);
-        let gone = changes.deleted.iter().filter(|topic| image.topic_by_id(topic.id).is_none());
+        let gone = image.deleted_since(&before.applied).into_iter();
         let deleted = Vec::from_iter(gone.filter_map(|topic| remaining.remove(topic.id)));
         if !deleted.is_empty() {
             self.hosted.store(Arc::new(remaining.clone()));

@@ -25,6 +25,19 @@ impl Partition {
         self.log().begin_verification(producer, epoch)
     }
 
+    /// Whether a batch repeats one that the log has. `false` while the disk hangs, because an append may hold the lock.
+    pub fn is_duplicate(&self, batch: &BatchInfo) -> bool {
+        !self.disk().is_stuck() && self.log().is_duplicate(batch)
+    }
+
+    /// See [`Log::postpone`](crate::storage::Log::postpone).
+    pub fn postpone(&self, batch: &BatchInfo, now: TimestampMs) {
+        if !self.disk().is_stuck() {
+            self.log().postpone(batch, now);
+            self.mark_for(crate::chores::Chore::Producers);
+        }
+    }
+
     /// The state of the producers that have written here.
     pub fn producers(&self) -> Vec<ActiveProducer> {
         self.log().producers()

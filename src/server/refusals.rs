@@ -8,7 +8,7 @@ mod unknown_topics;
 
 use crate::runtime::logging::warn;
 use crate::security::{Authorizer, Operation, Principal, Resource};
-use crate::types::text::{argument, count, duration, name, quoted};
+use crate::types::text::{argument, count, counted, duration, name, quoted};
 use crate::types::{Finding, Harm, QUOTED_BYTES_MAX, is_internal, shortened};
 use parking_lot::Mutex;
 use std::cmp::Reverse;
@@ -28,6 +28,7 @@ const SILENCE: Duration = Duration::from_secs(60);
 /// The log lines about all refusals in that time.
 const LINES_MAX: usize = 30;
 const NAMED_MAX: usize = 5;
+const RULE_BYTES_MAX: usize = 600;
 
 /// Why the broker has refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +38,11 @@ pub(crate) enum Cause {
     MissingKey,
     InvalidTimestamp,
     InvalidBatch,
+    /// So many records break a rule of a contract. If they were stored nevertheless, with the partition and the offset of one.
+    Contract {
+        records: u64,
+        example: Option<(i32, i64)>,
+    },
     MissingPermission(Operation),
     /// The client lacks `needed`, and a Deny rule withholds `denied`: the same operation, or one that it would ask for next.
     Denied {
@@ -59,10 +65,36 @@ impl Cause {
         (!authorizer.allows(principal, host, needed, resource)).then(cause)
     }
 
+    /// What to do about a broken contract of this topic.
+    fn contract_remedy(self, topic: &str) -> Option<String> {
+        let Cause::Contract { example, .. } = self else { return None };
+        let example = example.map(|(partition, offset)| {
+            format!(" To see one, run `klamm consume {} -p {partition} -o {offset} -n 1`.", argument(topic))
+        });
+        Some(format!(
+            "Correct the producer, or register a schema that allows its records.{}",
+            example.unwrap_or_default()
+        ))
+    }
+
     /// The same for a missing permission, whether or not a rule denies it.
     fn without_denial(self) -> Cause {
         if let Cause::Denied { needed, .. } = self { Cause::MissingPermission(needed) } else { self }
     }
+}
+
+/// The records of one client that have broken one rule of a contract, without a pause of an hour.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct RecentBreach {
+    pub rule: String,
+    pub client_id: String,
+    pub principal: String,
+    pub address: String,
+    pub records: u64,
+    /// The partition and the offset of a recent one; `None` if they were refused.
+    pub example: Option<(i32, i64)>,
+    /// The age of the last one.
+    pub seconds_ago: u64,
 }
 
 /// One refusal.
@@ -117,6 +149,9 @@ struct Entry {
     cause: Cause,
     /// The client and the resource, which are needed to check the ACLs again.
     access: Access,
+    client_id: String,
+    detail: String,
+    /// The refusals, or the records that break a contract.
     count: u64,
     last_at: Instant,
     logged_at: Option<Instant>,
@@ -139,8 +174,13 @@ impl Refusals {
         let Recent { entries, lines } = &mut *self.recent.lock();
         // A new Deny rule must replace the advice to grant the permission, so both causes share an entry.
         let cause = refusal.cause.without_denial();
-        let operation = if let Cause::MissingPermission(operation) = cause { operation.code() } else { 0 };
-        let cause = (discriminant(&cause), operation);
+        let (variant, records) = match cause {
+            Cause::MissingPermission(operation) => ((operation.code(), ""), 1),
+            Cause::Contract { records, example } => ((example.is_some().into(), refusal.detail), records),
+            _ => ((0, ""), 1),
+        };
+        let is_contract = matches!(cause, Cause::Contract { .. });
+        let cause = (discriminant(&cause), variant);
         let key = entries.hasher().hash_one((refusal.named(), cause, refusal.client_id, refusal.principal));
         if entries.len() == ENTRIES_MAX && !entries.contains_key(&key) {
             let oldest = *entries.iter().min_by_key(|(_, entry)| entry.last_at)?.0;
@@ -150,13 +190,23 @@ impl Refusals {
             let (option, name) = refusal.named();
             let access =
                 Access { principal: refusal.principal.clone(), host: refusal.host, option, name: name.to_owned() };
-            Entry { finding: refusal.finding(), cause: refusal.cause, access, count: 0, last_at: now, logged_at: None }
+            Entry {
+                finding: refusal.finding(),
+                cause: refusal.cause,
+                access,
+                client_id: short(refusal.client_id).into(),
+                detail: shortened(refusal.detail, RULE_BYTES_MAX).into(),
+                count: 0,
+                last_at: now,
+                logged_at: None,
+            }
         };
         let entry = entries.entry(key).or_insert_with(new);
-        if now - entry.last_at >= KEPT || entry.cause != refusal.cause {
+        if now - entry.last_at >= KEPT || (entry.cause != refusal.cause && !is_contract) {
             *entry = new();
         }
-        entry.count += 1;
+        entry.cause = refusal.cause;
+        entry.count += records;
         entry.last_at = now;
         lines.take_if(|(since, _)| now - *since >= SILENCE);
         let (_, logged) = lines.get_or_insert((now, 0));
@@ -180,18 +230,54 @@ impl Refusals {
             cause_now(&access.principal, access.host, operation, access.resource()) == Some(*cause)
         });
         entries.sort_by_key(|entry| Reverse(entry.last_at));
-        let named = entries.iter().take(NAMED_MAX).map(|Entry { finding, count: times, last_at, .. }| {
-            let age = duration(last_at.elapsed());
-            let when =
-                if *times == 1 { format!("{age} ago") } else { format!("{} times, last {age} ago", count(*times)) };
-            Finding { problem: format!("{} ({when}).", finding.problem), ..finding.clone() }
-        });
+        let named = entries.iter().take(NAMED_MAX).map(|entry| entry.current_finding());
         let mut findings = Vec::from_iter(named);
         if let more @ 1.. = entries.len().saturating_sub(NAMED_MAX) {
             let problem = format!("Further refusals in the last hour: {more}.");
             findings.push(Harm::Notice.finding("more_refusals", problem, "See the broker's log."));
         }
         findings
+    }
+
+    pub(crate) fn forget_breaches(&self, topic: &str) {
+        self.recent.lock().entries.retain(|_, entry| entry.access.name != topic || entry.breach().is_none());
+    }
+
+    /// The latest first.
+    pub(crate) fn breaches(&self, topic: &str) -> Vec<RecentBreach> {
+        let recent = self.recent.lock();
+        let of_topic =
+            recent.entries.values().filter(|entry| entry.access.name == topic && entry.last_at.elapsed() < KEPT);
+        let mut breaches = Vec::from_iter(of_topic.filter_map(Entry::breach));
+        breaches.sort_by_key(|breach| breach.seconds_ago);
+        breaches
+    }
+}
+
+impl Entry {
+    fn current_finding(&self) -> Finding {
+        let Entry { finding, cause, count: times, last_at, .. } = self;
+        let age = duration(last_at.elapsed());
+        let when = match cause {
+            Cause::Contract { .. } => format!("{}, last {age} ago", counted(*times, "record")),
+            _ if *times == 1 => format!("{age} ago"),
+            _ => format!("{} times, last {age} ago", count(*times)),
+        };
+        let next_step = cause.contract_remedy(&self.access.name).unwrap_or_else(|| finding.next_step.clone());
+        Finding { problem: format!("{} ({when}).", finding.problem), next_step, ..finding.clone() }
+    }
+
+    fn breach(&self) -> Option<RecentBreach> {
+        let Cause::Contract { example, .. } = self.cause else { return None };
+        Some(RecentBreach {
+            rule: self.detail.clone(),
+            client_id: self.client_id.clone(),
+            principal: short(&self.access.principal.to_string()).into(),
+            address: self.access.host.to_string(),
+            records: self.count,
+            example,
+            seconds_ago: self.last_at.elapsed().as_secs(),
+        })
     }
 }
 
@@ -213,7 +299,11 @@ impl Refusal<'_> {
         let resource = topic.is_none().then(|| self.resource_name());
         let (client_id, principal) = (short(self.client_id), self.principal.to_string());
         let (host, reason, remedy) = (self.host, self.reason(), self.remedy());
-        warn!(topic, resource, client_id, principal, %host, reason, remedy, count, "refused a request");
+        if let Cause::Contract { example: Some(_), .. } = self.cause {
+            warn!(topic, client_id, principal, %host, reason, remedy, count, "stored records that break the topic's contract");
+        } else {
+            warn!(topic, resource, client_id, principal, %host, reason, remedy, count, "refused a request");
+        }
     }
 
     fn finding(&self) -> Finding {
@@ -227,6 +317,12 @@ impl Refusal<'_> {
         if let Cause::MissingPermission(_) | Cause::Denied { .. } = self.cause {
             let problem = format!("Access to {resource} was denied to {client}: {reason}");
             return Harm::Notice.finding("missing_permission", problem, name(&self.remedy())).at("acls");
+        }
+        if let Cause::Contract { example: Some(_), .. } = self.cause {
+            let problem = format!("Records in {resource} from {client} break its contract: {reason}");
+            return Harm::Notice
+                .finding("broken_contract", problem, self.remedy())
+                .at(format!("topics/{}", self.named().1));
         }
         let problem = format!("Records for {resource} from {client} were refused: {reason}");
         Harm::Risk.finding("refused_records", problem, self.remedy()).at(format!("topics/{}", self.named().1))
@@ -243,6 +339,7 @@ impl Refusal<'_> {
         let detail = name(short(self.detail).trim_end_matches('.'));
         match self.cause {
             Cause::TooLarge | Cause::LargerThanSegment => format!("a batch is too large. {detail}"),
+            Cause::Contract { .. } => name(shortened(self.detail, RULE_BYTES_MAX)),
             Cause::MissingKey => "the topic is compacted, and a record has no key".into(),
             Cause::InvalidTimestamp | Cause::InvalidBatch => format!("a batch is invalid. {detail}"),
             Cause::MissingPermission(operation) => format!("it lacks the permission {operation:?}"),
@@ -261,6 +358,7 @@ impl Refusal<'_> {
         match self.cause {
             Cause::TooLarge => raise("max.message.bytes"),
             Cause::LargerThanSegment => raise("segment.bytes"),
+            Cause::Contract { .. } => self.cause.contract_remedy(resource).unwrap_or_default(),
             Cause::MissingKey => "Give each record a key.".into(),
             Cause::InvalidTimestamp => {
                 "Correct the producer's timestamps, which are in milliseconds, or its clock.".into()

@@ -1,6 +1,4 @@
-//! What the command line and the console do with records and clusters. The broker itself needs none of it.
-//!
-//! `cli` and `http` use these two modules to show, filter and encode records. The Produce and Fetch paths use neither.
+//! What the command line and the console do with records and clusters. The broker itself needs only `schema::Checker`, for contracts.
 //!
 //! `tools::schema` converts records to and from JSON. `schema::Registry` fetches and caches schemas from a schema registry, and
 //! `schema::SchemaFile` reads them from files. `protox` and `prost-reflect` handle Protobuf, behind a guard that limits a record's nesting

@@ -31,6 +31,7 @@ const RULES: Rules = Rules {
     now: TimestampMs(1_795_514_600_000),
     strictness: Strictness::Full,
     compacted: None,
+    observer: None,
 };
 
 #[test]

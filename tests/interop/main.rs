@@ -13,6 +13,7 @@ mod clients;
 mod cluster;
 mod commands;
 mod console;
+mod contracts;
 mod controller;
 mod differential;
 mod files;

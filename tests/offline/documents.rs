@@ -40,6 +40,7 @@ const NOT_SETTINGS: &[&str] = &[
     "client.rack",
     "cluster.id",
     "console.tls",
+    "ingest.enabled",
     "registry.enabled",
     "directory.id",
     "dlq.",

@@ -12,6 +12,7 @@ mod commands;
 mod complete;
 mod connections;
 mod console;
+mod contracts;
 mod controller;
 mod crash;
 mod differential;

@@ -72,13 +72,19 @@ registry:
   # Serves a schema registry on port 8081, with the TLS of the console. Applications log in as the users of `auth`.
   enabled: false
 
+ingest:
+  # Takes records over HTTP on port 8082, with the TLS of the console. Senders log in as the users of `auth`.
+  enabled: false
+  # Allows writing there without a login.
+  allowAnonymous: false
+
 console:
   # A Secret with `password`. By default NAME-console. Without it, the console rejects all requests.
   secretName: ""
   # Allows changes in the console.
   write: false
   # Serves console, metrics and health over HTTPS, with the certificate in `tls`. With `tls.enabled`, you must choose true or false if the
-  # registry or the console takes Kafka's passwords.
+  # registry, `ingest` or the console takes Kafka's passwords.
   tls: null
 
 metrics:

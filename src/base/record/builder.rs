@@ -40,6 +40,13 @@ impl BatchBuilder {
         }
     }
 
+    /// Makes room for so many bytes of records.
+    #[must_use]
+    pub fn reserve(mut self, bytes: usize) -> Self {
+        self.records.reserve(bytes);
+        self
+    }
+
     /// Sets the codec.
     #[must_use]
     pub fn compression(mut self, compression: Compression) -> Self {

@@ -58,7 +58,7 @@ pub use records::{Headers, RecordHead, RecordView, Records};
 pub use salvage::{fillers, record_size, without_producer};
 pub use sampling::Sampler;
 pub use unpacked::UnpackedBatch;
-pub use validate::{InvalidBatch, Rules, Strictness, validate_produced};
+pub use validate::{InvalidBatch, RecordObserver, Rules, Strictness, validate_produced};
 
 #[cfg(test)]
 mod tests;

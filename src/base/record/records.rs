@@ -155,7 +155,7 @@ pub struct Headers<'a> {
 
 impl<'a> Headers<'a> {
     /// Encodes headers into `out`, and borrows them from there.
-    pub(super) fn written(headers: &[(impl AsRef<[u8]>, Option<&[u8]>)], out: &'a mut Vec<u8>) -> Headers<'a> {
+    pub fn written(headers: &[(impl AsRef<[u8]>, Option<&[u8]>)], out: &'a mut Vec<u8>) -> Headers<'a> {
         for (key, value) in headers {
             put_nullable(out, Some(key.as_ref()));
             put_nullable(out, *value);

@@ -17,6 +17,7 @@ pub(super) const RULES: Rules<'static> = Rules {
     now: TimestampMs(1_795_514_600_000),
     strictness: Strictness::Full,
     compacted: None,
+    observer: None,
 };
 
 const INPUT: &str = include_str!("../../../tests/data/batches/input.txt");

@@ -45,6 +45,14 @@ pub struct Rules<'a> {
     pub strictness: Strictness,
     /// The partition, if its log is compacted. All records must then have keys, and all batches are decompressed.
     pub compacted: Option<&'a TopicPartition>,
+    /// Sees each record, for the contract of a topic. All batches are then decompressed.
+    pub observer: Option<&'a dyn RecordObserver>,
+}
+
+/// Looks at the records of a batch while that is validated, so that it is decompressed only once.
+pub trait RecordObserver: std::fmt::Debug {
+    /// `index` is the position of the record in its batch.
+    fn observe(&self, index: i32, record: &RecordView<'_>);
 }
 
 /// How thoroughly compressed batches are checked. All records of uncompressed ones are checked.
@@ -296,6 +304,7 @@ fn check_records(batch: &BatchView<'_>, rules: &Rules<'_>) -> Result<Option<Time
     check_payload(batch)?;
     batch.check_framing().map_err(|error| invalid(error.to_string()))?;
     match (codec, rules.strictness) {
+        _ if rules.observer.is_some() => checker.unpacked(batch)?,
         (Compression::None, _) => checker.plain(batch.payload())?,
         (_, Strictness::Header)
             if rules.compacted.is_none()
@@ -305,7 +314,7 @@ fn check_records(batch: &BatchView<'_>, rules: &Rules<'_>) -> Result<Option<Time
         {
             return Ok(None);
         }
-        _ => checker.compressed(batch)?,
+        _ => checker.unpacked(batch)?,
     }
     checker.finish().map(Some)
 }
@@ -328,6 +337,7 @@ pub(super) struct RecordChecker<'a> {
     info: &'a BatchInfo,
     bounds: TimestampBounds,
     compacted: Option<&'a TopicPartition>,
+    observer: Option<&'a dyn RecordObserver>,
     record_bytes_max: Option<u32>,
     max: TimestampMs,
     /// The first invalid records.
@@ -343,6 +353,7 @@ impl<'a> RecordChecker<'a> {
             info,
             bounds: TimestampBounds::new(rules),
             compacted: rules.compacted,
+            observer: rules.observer,
             record_bytes_max: rules.record_bytes_max,
             max: TimestampMs::NONE,
             errors: Vec::new(),
@@ -398,7 +409,7 @@ impl<'a> RecordChecker<'a> {
         if rest.is_empty() { Ok(()) } else { Err(invalid_records(Malformed::TrailingBytes(self.info.record_count))) }
     }
 
-    fn compressed(&mut self, batch: &BatchView<'_>) -> Result<(), InvalidBatch> {
+    fn unpacked(&mut self, batch: &BatchView<'_>) -> Result<(), InvalidBatch> {
         let mut records = batch.records(DECOMPRESSED_BYTES_MAX).map_err(invalid_records)?;
         let mut index = 0;
         while let Some(record) = records.next_record() {
@@ -418,7 +429,9 @@ impl<'a> RecordChecker<'a> {
                 "Invalid record size: {bytes} exceeds the configured maximum record size of {most}."
             )));
         }
-        self.record(index, record)
+        self.record(index, record)?;
+        self.observer.inspect(|observer| observer.observe(index, record));
+        Ok(())
     }
 
     #[inline(always)]

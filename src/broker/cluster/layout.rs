@@ -2,12 +2,12 @@
 
 use super::error::ClusterError;
 use super::network::{ANY_LOCAL_PORT, Port, Relay, bind};
-use crate::builder::EPHEMERAL;
+use crate::builder::{EPHEMERAL, host_and_port};
 use crate::config::{BrokerConfig, Flags};
 use crate::security::Principal;
 use crate::{BuildError, Builder, Error};
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
 
 /// Those of the listeners for clients, brokers and controllers, each after that of its relay, the console's and the registry's.
@@ -41,6 +41,8 @@ pub struct ClusterNode {
     pub admin_address: SocketAddr,
     /// The address of its schema registry; `None` without the feature `console`.
     pub registry_address: Option<SocketAddr>,
+    /// The address that takes records over HTTP, if the cluster was built with [`ingest`](Builder::ingest).
+    pub ingest_address: Option<SocketAddr>,
     pub(super) config: BrokerConfig,
     pub(super) relays: Vec<Relay>,
 }
@@ -62,14 +64,31 @@ pub(super) fn lay_out(
         let reason = "a cluster for tests has one listener for clients: give it as HOST:PORT. TLS and logins have their own options";
         return Err(ClusterError::Refused(reason.into()));
     }
-    let ports = reserve_ports(first, count).map_err(|source| {
+    let mut ports = reserve_ports(first, count).map_err(|source| {
         BuildError::Broker(Error::Listen { address: format!("{first} and the next {} ports", count - 1), source })
     })?;
     let addresses: Vec<SocketAddr> = ports.iter().map(|port| port.address).collect();
     let by_node = || (1..=count).zip(addresses.as_chunks::<PORTS_PER_NODE>().0);
     let voters: Vec<String> = by_node().map(|(id, [.., controller, _, _, _])| format!("{id}@{controller}")).collect();
     let nodes = by_node().map(|(id, addresses)| describe(builder, data, id, addresses, &voters.join(",")));
-    Ok((nodes.collect::<Result<_, _>>()?, ports))
+    let mut nodes: Vec<ClusterNode> = nodes.collect::<Result<_, _>>()?;
+    if let Some(first) = builder.ingest_port {
+        for (index, node) in (0..).zip(&mut nodes) {
+            let port = nth_address((Ipv4Addr::LOCALHOST, first).into(), index).and_then(bind).and_then(Port::hold);
+            let address = format!("127.0.0.1:{first} and the next {} ports", count - 1);
+            let port = port.map_err(|source| BuildError::Broker(Error::Listen { address, source }))?;
+            node.config.admin.ingest.listen = Some(host_and_port(port.address));
+            node.ingest_address = Some(port.address);
+            ports.push(port);
+        }
+    }
+    Ok((nodes, ports))
+}
+
+/// The nodes take consecutive ports, or any free ones.
+fn nth_address(first: SocketAddr, index: u16) -> io::Result<SocketAddr> {
+    let port = if first.port() == 0 { Some(0) } else { first.port().checked_add(index) };
+    Ok(SocketAddr::new(first.ip(), port.ok_or(io::ErrorKind::AddrNotAvailable)?))
 }
 
 fn reserve_ports(first: &str, count: u16) -> io::Result<Vec<Port>> {
@@ -77,8 +96,7 @@ fn reserve_ports(first: &str, count: u16) -> io::Result<Vec<Port>> {
     let first = first.to_socket_addrs()?.next().ok_or(io::ErrorKind::AddrNotAvailable)?;
     let mut sockets = Vec::new();
     for index in 0..count {
-        let port = if first.port() == 0 { Some(0) } else { first.port().checked_add(index) };
-        sockets.push(bind(SocketAddr::new(first.ip(), port.ok_or(io::ErrorKind::AddrNotAvailable)?))?);
+        sockets.push(bind(nth_address(first, index)?)?);
         for _ in 1..PORTS_PER_NODE {
             sockets.push(bind(ANY_LOCAL_PORT)?);
         }
@@ -123,7 +141,15 @@ fn describe(
     let ways = [(to_clients, clients, false), (to_brokers, brokers, true), (to_controllers, controllers, true)];
     let relays =
         ways.map(|(advertised, listener, is_internal)| Relay { node: id.into(), advertised, listener, is_internal });
-    Ok(ClusterNode { id: id.into(), address, admin_address, registry_address, config, relays: relays.into() })
+    Ok(ClusterNode {
+        id: id.into(),
+        address,
+        admin_address,
+        registry_address,
+        ingest_address: None,
+        config,
+        relays: relays.into(),
+    })
 }
 
 /// The address for the clients of a node. `wanted` is HOST, or the HOST:PORT of the first node.

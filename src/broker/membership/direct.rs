@@ -12,7 +12,7 @@ use crate::kraft::controller::{
 use crate::kraft::liveness::PeerHealth;
 use crate::kraft::membership::{BrokerState, Requester};
 use crate::metadata::{
-    CLUSTER_FEATURES, ClusterImage, ELR_VERSION, Endpoint, Feature, MIRRORS, Published, RECORD_SELECTION,
+    CLUSTER_FEATURES, CONTRACTS, ClusterImage, ELR_VERSION, Endpoint, Feature, MIRRORS, Published, RECORD_SELECTION,
     SupportedFeature,
 };
 use crate::quota::MutationQuota;
@@ -88,6 +88,7 @@ pub(crate) async fn register(
     let features = BROKER_FEATURES
         .iter()
         .chain([&RECORD_SELECTION, &MIRRORS])
+        .chain(cfg!(feature = "console").then_some(&CONTRACTS))
         .map(SupportedFeature::from)
         .chain(registration.features.clone())
         .collect();

@@ -192,6 +192,7 @@ pub(super) fn identity(
         clock: clock.clone(),
         ignores_case: ignores_case(config),
         has_bucket: config.tier.url.is_some(),
+        checks_contracts: cfg!(feature = "console"),
         probes_links: config.fast_failover,
         node_id: config.node_id,
         cluster_id: cluster_id.clone(),

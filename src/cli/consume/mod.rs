@@ -17,6 +17,7 @@ use super::{ConnectionOptions, Failure, printable, usage, with_cluster};
 use crate::client::{OffsetSpec, Settings, check};
 use crate::tools::filter::{Filter, MissingFields};
 use crate::tools::scan::{Order, Scan, Selection};
+use crate::tools::schema::Sieve;
 use crate::wire::ErrorCode;
 use bounds::Bounds;
 use clap::Args;
@@ -215,6 +216,7 @@ fn renderer(arguments: &Arguments, settings: &Settings) -> Result<Renderer, Fail
         format,
         columns: (escapes && !is_json && arguments.format.is_none()).then(Columns::default),
         missing_fields: MissingFields::new(&filters),
+        sieve: Sieve::new(&filters),
         has_seen_invalid_json: false,
         types: FieldTypes::new(&arguments.types),
         filters,

@@ -16,7 +16,7 @@ use crate::tools::filter::{Filter, Mismatch, MissingFields};
 use crate::tools::primitive::guess;
 use crate::tools::scan::{Cause, Examined};
 use crate::tools::schema::{
-    self, Decoded, FileContent, Part, Registry, SchemaFile, Supplement, Tag, Tagged, schema_id,
+    self, Decoded, FileContent, Part, Registry, SchemaFile, Sieve, Supplement, Tag, Tagged, schema_id,
 };
 use crate::{Failure, printable, usage};
 use std::collections::HashSet;
@@ -42,6 +42,7 @@ pub struct Renderer {
     pub(super) types: FieldTypes,
     pub(crate) filters: Vec<Filter>,
     pub(super) missing_fields: MissingFields,
+    pub(super) sieve: Option<Sieve>,
     pub(super) has_seen_invalid_json: bool,
     /// The schemas of keys and of values. They take precedence over a registry.
     pub(super) files: [Option<SchemaFile>; 2],
@@ -72,6 +73,13 @@ impl Renderer {
 
     fn decode_and_write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<Examined<()>, Failure> {
         let original = shown.record;
+        let registry = if let Schemas::Decode(registry) = &self.schemas { Some::<&Registry>(registry) } else { None };
+        if let (Some(sieve), None) = (&mut self.sieve, &self.files[1])
+            && !self.missing_fields.needs_records()
+            && sieve.rules_out(registry, shown.topic, original)
+        {
+            return Ok(Examined::NoMatch);
+        }
         let mut decoded = DecodedFields {
             key: self.decode(shown, Part::Key, original.key.filter(|_| self.files[0].is_none()))?,
             value: self.decode(shown, Part::Value, original.value.filter(|_| self.files[1].is_none()))?,

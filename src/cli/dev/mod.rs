@@ -17,6 +17,7 @@ use klamm_config::{MirrorConfig, Password, Patterns, StartTopic};
 use klamm_services::mirror::client_settings;
 use serde_json::{Value, json};
 use std::io::{self, Read, Write};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::str::FromStr;
@@ -56,6 +57,9 @@ pub(super) struct Arguments {
     /// Tell clients to connect to HOST or HOST:PORT instead of the listen address.
     #[arg(long, value_name = "ADDRESS")]
     advertise: Option<String>,
+    /// Take records over HTTP on this port of 127.0.0.1, or on a free one, and print KLAMM_INGEST=URL.
+    #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "0")]
+    ingest: Option<u16>,
     /// Use TLS with a generated certificate, and print the path of the CA certificate.
     #[arg(long)]
     tls: bool,
@@ -187,6 +191,9 @@ fn builder(arguments: &Arguments, mirror: Option<MirrorConfig>) -> Builder {
     if let Some(url) = &arguments.from {
         builder = builder.restore(url);
     }
+    if let Some(port) = arguments.ingest {
+        builder = builder.ingest(port);
+    }
     if arguments.tls {
         builder = builder.tls();
     }
@@ -214,7 +221,8 @@ async fn serve(arguments: &Arguments, mirror: Option<MirrorConfig>) -> Result<()
     let console = broker.admin_address().map(|address| format!("http://{address}"));
     let authority = broker.authority().map(|path| path.display().to_string());
     let registry = broker.registry_address().map(|address| format!("http://{address}"));
-    let addresses = json!({ "brokers": brokers.join(","), "console": console, "authority": authority, "schema_registry": registry });
+    let mut addresses = json!({ "brokers": brokers.join(","), "console": console, "authority": authority, "schema_registry": registry });
+    add_ingest(&mut addresses, broker.ingest_address());
     print_addresses(arguments, &addresses);
     let failed = wait_for_end(arguments, stop_signal, broker.failed()).await;
     stop(broker, failed).await
@@ -223,10 +231,14 @@ async fn serve(arguments: &Arguments, mirror: Option<MirrorConfig>) -> Result<()
 async fn serve_cluster(arguments: &Arguments, builder: Builder, stop_signal: impl Future) -> Result<(), Failure> {
     let cluster = Arc::new(builder.start_cluster(arguments.nodes).await?);
     let control = control::serve(Arc::downgrade(&cluster)).await?;
-    let nodes = cluster.nodes().iter();
-    let nodes: Vec<Value> = nodes.map(|node| json!({ "id": node.id, "address": node.address, "console": format!("http://{}", node.admin_address) })).collect();
+    let nodes = Vec::from_iter(cluster.nodes().iter().map(|node| {
+        let mut addresses =
+            json!({ "id": node.id, "address": node.address, "console": format!("http://{}", node.admin_address) });
+        add_ingest(&mut addresses, node.ingest_address);
+        addresses
+    }));
     let registries = cluster.nodes().iter().filter_map(|node| Some(format!("http://{}", node.registry_address?)));
-    let addresses = json!({
+    let mut addresses = json!({
         "schema_registry": registries.reduce(|all, next| format!("{all},{next}")),
         "brokers": cluster.address(),
         "console": nodes[0]["console"],
@@ -234,10 +246,17 @@ async fn serve_cluster(arguments: &Arguments, builder: Builder, stop_signal: imp
         "control": format!("http://{control}"),
         "nodes": nodes,
     });
+    add_ingest(&mut addresses, cluster.nodes()[0].ingest_address);
     print_addresses(arguments, &addresses);
     let failed = wait_for_end(arguments, stop_signal, cluster.failed()).await;
     cluster.shutdown().await;
     failed.map_or(Ok(()), |reason| Err(Failure::Failed(reason)))
+}
+
+fn add_ingest(addresses: &mut Value, ingest: Option<SocketAddr>) {
+    if let Some(address) = ingest {
+        addresses["ingest"] = format!("http://{address}").into();
+    }
 }
 
 fn print_addresses(arguments: &Arguments, addresses: &Value) {
@@ -245,7 +264,10 @@ fn print_addresses(arguments: &Arguments, addresses: &Value) {
     let lines = if arguments.json {
         format!("{addresses}\n")
     } else {
-        ["brokers", "console", "control", "authority", "schema_registry"].into_iter().filter_map(variable).collect()
+        ["brokers", "console", "control", "authority", "schema_registry", "ingest"]
+            .into_iter()
+            .filter_map(variable)
+            .collect()
     };
     // A closed pipe is no reason to stop.
     let _ = io::stdout().write_all(lines.as_bytes());

@@ -16,6 +16,11 @@ pub struct Confirmation {
 }
 
 impl Confirmation {
+    /// For a command that has `--yes`, but no `--dry-run`.
+    pub(crate) fn skipped_if(yes: bool) -> Confirmation {
+        Confirmation { yes, dry_run: false }
+    }
+
     /// Prints `preview`, then asks `question` unless `--yes` or `--dry-run` answers it. Returns whether to proceed.
     pub(crate) fn confirm(self, preview: &str, question: &str) -> Result<bool, Failure> {
         // Standard error has no buffer, and a preview can have a line for each of many topics.

@@ -5,7 +5,7 @@
 use super::json_input::Decoding;
 use crate::client::Settings;
 use crate::tools::schema::{self, ColumnType, Part, Registry, RegistryConfig, SchemaFile, SchemaId, Selector};
-use crate::{Failure, usage};
+use crate::{Failure, printable, usage};
 use clap::Args;
 use std::borrow::Cow;
 use std::path::PathBuf;
@@ -130,6 +130,17 @@ impl EncodingOptions {
         };
         let key = encoder(&self.key_schema, &self.files.key_message, "key").transpose()?.or(key_file);
         let value = encoder(&self.schema, &self.files.message, "value").transpose()?.or(value_file);
+        for encoder in [&key, &value].into_iter().flatten() {
+            if let Encoder::Registered(encoder) = encoder
+                && let Some(obstacle) = encoder.obstacle()
+            {
+                eprintln!(
+                    "klamm: warning: records are not checked against schema {}: {}",
+                    encoder.id(),
+                    printable(obstacle)
+                );
+            }
+        }
         Ok(Encoders { by_part: [key, value], ..Encoders::default() })
     }
 }

@@ -3,6 +3,7 @@
 
 use crate::client::Cluster;
 use crate::{Failure, usage};
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
@@ -12,8 +13,12 @@ pub struct PreviewedTopics(BTreeMap<String, Uuid>);
 impl PreviewedTopics {
     /// Missing topics are left out.
     pub(crate) async fn look_up(cluster: &mut Cluster, names: Vec<&str>) -> Result<PreviewedTopics, Failure> {
-        let found = cluster.metadata(Some(names)).await?.topics.into_iter().filter(|topic| !topic.topic_id.is_nil());
-        Ok(PreviewedTopics(found.filter_map(|topic| Some((topic.name?.to_string(), topic.topic_id))).collect()))
+        Ok(PreviewedTopics::of(&cluster.metadata(Some(names)).await?.topics))
+    }
+
+    pub(crate) fn of<'a>(topics: impl IntoIterator<Item = &'a MetadataResponseTopic>) -> PreviewedTopics {
+        let found = topics.into_iter().filter(|topic| !topic.topic_id.is_nil());
+        PreviewedTopics(found.filter_map(|topic| Some((topic.name.as_ref()?.to_string(), topic.topic_id))).collect())
     }
 
     pub(crate) async fn check_unchanged(&self, cluster: &mut Cluster) -> Result<(), Failure> {

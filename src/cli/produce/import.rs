@@ -13,8 +13,8 @@ use crate::input::json_input::{Decoding, JsonRecord};
 use crate::input::position;
 use crate::input::target::report_notes;
 use crate::output::progress::Progress;
-use crate::record::Compression;
-use crate::tools::schema::Json;
+use crate::record::{Compression, Headers, RecordView};
+use crate::tools::schema::{Json, SubjectRules};
 use crate::tools::write::{Place, Record, Writer};
 use crate::types::TimestampMs;
 use crate::{Failure, printable, usage};
@@ -40,9 +40,13 @@ pub(super) struct Import<'a> {
     pub(super) key_delimiter: Option<String>,
     pub(super) boundary: Boundary,
     pub(super) encoders: Encoders,
+    /// Whether a schema or a contract needs values that are JSON.
+    pub(super) expects_json: bool,
     pub(super) compression: Compression,
     pub(super) writer: Writer,
     pub(super) rejects: Option<Rejects>,
+    /// With `rejects`, the rules by which the topic refuses records.
+    pub(super) contract: Vec<SubjectRules>,
     pub(super) progress: Option<Progress>,
     /// The file that is being read.
     pub(super) file: Option<&'a Path>,
@@ -86,7 +90,7 @@ impl<'a> Import<'a> {
         }
         let mut value = Vec::new();
         file.read_to_end(&mut value).map_err(named)?;
-        let text = value.strip_prefix(BOM).filter(|_| self.encoders.expects_json()).unwrap_or(&value);
+        let text = value.strip_prefix(BOM).filter(|_| self.expects_json).unwrap_or(&value);
         let written = self.write_text(text).await;
         written.or_else(|fault| self.reject(fault, Location::WholeFile, text))
     }
@@ -184,7 +188,7 @@ impl<'a> Import<'a> {
 
     async fn write_text(&mut self, text: &[u8]) -> Result<(), Fault> {
         let arguments = self.arguments;
-        if !arguments.null && self.encoders.expects_json() && text.trim_ascii().is_empty() {
+        if !arguments.null && self.expects_json && text.trim_ascii().is_empty() {
             return Ok(());
         }
         let (key, value) = match &self.key_delimiter {
@@ -239,6 +243,11 @@ impl<'a> Import<'a> {
                 .target
                 .check_limits(&record, self.compression, TimestampMs(position::now()))
                 .map_err(invalid)?;
+            let mut encoded = Vec::new();
+            let headers = Headers::written(record.headers, &mut encoded);
+            let view =
+                RecordView { offset_delta: 0, timestamp_delta: 0, key: record.key, value: record.value, headers };
+            self.contract.iter().try_for_each(|rules| rules.check(&view)).map_err(|breach| invalid(breach.message))?;
         }
         self.writer.write(&record).await.map_err(|error| Fault::Fatal(error.into()))?;
         report_notes(&mut self.writer.target);

@@ -27,6 +27,7 @@ use super::topic::create::check_name;
 use super::{ConnectionOptions, FAILED, Failure, printable, report_retries, usage, with_cluster};
 use crate::client::{Cluster, Error, Producer, compression};
 use crate::record::Partitioner;
+use crate::tools::schema::{Part, SubjectRules};
 use crate::tools::write::{self, Target, Writer};
 use crate::types::TimestampMs;
 use crate::types::text::plural;
@@ -34,6 +35,7 @@ use crate::wire::ErrorCode;
 use clap::Args;
 use delivery_time::DeliveryOptions;
 use import::Import;
+use klamm_config::{Action, Contract};
 use rejects::Rejects;
 use split::Boundary;
 use std::io::{self, IsTerminal};
@@ -146,14 +148,22 @@ async fn produce(cluster: &Cluster, arguments: &Arguments) -> Result<ExitCode, F
     let headers: Vec<_> = headers.collect::<Result<_, _>>()?;
     let encoders = arguments.schemas.encoders(cluster.settings(), &arguments.topic)?;
     let is_typed = arguments.files.is_empty() && io::stdin().is_terminal();
+    let writer = start_writer(cluster, arguments).await?;
+    let contract =
+        writer.target.contract().filter(|contract| arguments.rejects.is_some() && contract.action == Action::Reject);
     let mut import = Import {
+        contract: contract
+            .map(|contract| contract_rules(cluster, &arguments.topic, contract))
+            .transpose()?
+            .unwrap_or_default(),
         arguments,
         headers: &headers,
         key_delimiter: arguments.key_delimiter.as_deref().map(unescape),
         boundary: boundary(arguments, &encoders)?,
+        expects_json: encoders.expects_json() || writer.target.contract().is_some_and(|one| one.value.content),
         encoders,
         compression: cluster.settings().compression,
-        writer: start_writer(cluster, arguments).await?,
+        writer,
         rejects: arguments.rejects.as_deref().map(|path| Rejects::create(path, &arguments.files)).transpose()?,
         progress: (!is_typed).then(|| Progress::new(None)),
         file: None,
@@ -171,8 +181,22 @@ async fn produce(cluster: &Cluster, arguments: &Arguments) -> Result<ExitCode, F
         let written = plural(import.writer.sent(), "record");
         eprintln!("klamm: wrote {written} to {}{}", arguments.topic, rejected.unwrap_or_default());
     }
+    if let Some(number) = import.writer.refused_record().filter(|_| produced.is_err()) {
+        eprintln!(
+            "klamm: the broker has refused record {} and its batch; to skip such records, add --rejects",
+            number + 1
+        );
+    }
     let has_rejected = import.rejects.as_ref().is_some_and(|rejects| rejects.count() > 0);
     produced.map(|()| if has_rejected { ExitCode::from(FAILED) } else { ExitCode::SUCCESS })
+}
+
+/// None if the broker does not serve its registry. It then is the only one to check.
+fn contract_rules(cluster: &Cluster, topic: &str, contract: Contract) -> Result<Vec<SubjectRules>, Failure> {
+    let Some(registry) = crate::schema::built_in_registry(cluster.settings())? else { return Ok(Vec::new()) };
+    let checked =
+        [(Part::Key, contract.key), (Part::Value, contract.value)].into_iter().filter(|(_, checks)| checks.are_any());
+    checked.map(|(part, checks)| Ok(registry.subject_rules(&part.subject(topic), part, checks)?)).collect()
 }
 
 fn boundary(arguments: &Arguments, encoders: &Encoders) -> Result<Boundary, Failure> {

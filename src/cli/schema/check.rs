@@ -4,18 +4,40 @@
 
 use super::contents::found;
 use super::copy;
-use super::file::{Files, Versions};
+use super::file::{Files, NewSchema, Versions};
+use super::records::{self, Rules};
+use crate::client::Cluster;
 use crate::output::{Output, Table, cells};
-use crate::tools::schema::{Error, Registry, Transport, path_segment};
+use crate::tools::schema::{Error, Part, Registry, Transport, path_segment};
 use crate::types::most_similar;
-use crate::{FAILED, Failure};
+use crate::{ConnectionOptions, FAILED, Failure, printable};
+use clap::Args;
+use klamm_config::Checks;
 use klamm_registry::{Request, State};
 use serde_json::{Value, json};
 use std::process::ExitCode;
 use std::sync::Mutex;
 
-pub(super) const NO_SUBJECT: u64 = 40401;
+const NO_SUBJECT: u64 = 40401;
 const INCOMPATIBLE: u64 = 409;
+
+/// Arguments of `klamm schema check`.
+#[derive(Args, Clone, Debug)]
+#[command(mut_arg("file", |file| file.required(false).required_unless_present("topic")))]
+#[command(
+    after_help = "With --topic and a JSON Schema in FILE, each record must match that file. Otherwise, it must match the
+version that it names, or as plain JSON the latest one. The table has the first record for each rule."
+)]
+pub(super) struct Arguments {
+    #[command(flatten)]
+    new: NewSchema,
+    /// Also exit with 1 if the subject does not exist.
+    #[arg(long)]
+    require_subject: bool,
+    /// Also test the stored records of this topic: their keys if the subject ends with -key, or else their values.
+    #[arg(long, value_name = "TOPIC")]
+    topic: Option<String>,
+}
 
 /// A registry in memory.
 #[derive(Default)]
@@ -36,7 +58,46 @@ pub(super) fn absence(registry: &Registry, subject: &str) -> Result<Option<Strin
     Ok(Some(format!("subject {subject} does not exist{suggestion}")))
 }
 
-pub(super) fn run(registry: &Registry, files: &Files<'_>, output: Output) -> Result<ExitCode, Failure> {
+pub(super) async fn run(
+    Arguments { new, require_subject, topic }: &Arguments,
+    registry: &Registry,
+    connection: &ConnectionOptions,
+    output: Output,
+) -> Result<ExitCode, Failure> {
+    let files = new.has_file().then(|| new.read()).transpose()?;
+    let draft = files.as_ref().and_then(Files::json_registration);
+    if let Some(absence) = absence(registry, &new.subject)? {
+        if *require_subject || (topic.is_some() && draft.is_none()) {
+            return Err(Error::Refused(NO_SUBJECT, absence).into());
+        }
+        eprintln!(
+            "klamm: warning: {}. Any valid schema passes; to fail instead, add --require-subject",
+            printable(absence)
+        );
+    }
+    let mut tables = Vec::new();
+    let mut has_passed = true;
+    if let Some(files) = &files {
+        let table;
+        (table, has_passed) = test_compatibility(registry, files)?;
+        tables.push(("schema", table));
+    }
+    if let Some(topic) = topic {
+        let part = if new.subject.ends_with("-key") { Part::Key } else { Part::Value };
+        let rules = match draft {
+            Some(draft) => Rules::Draft(part, registry.draft_checker(draft)?),
+            None => Rules::Subject(registry.subject_rules(&new.subject, part, Checks { id: false, content: true })?),
+        };
+        let (table, is_valid) = records::test(&Cluster::connect(connection.settings()?).await?, topic, rules).await?;
+        tables.push(("broken rules", table));
+        has_passed &= is_valid;
+    }
+    let printed = if topic.is_some() { output.print_all(&tables) } else { output.print(&tables[0].1) };
+    // A reader that closes the pipe early must not turn the result into a success.
+    if has_passed { printed.map(|()| ExitCode::SUCCESS) } else { Ok(ExitCode::from(FAILED)) }
+}
+
+fn test_compatibility(registry: &Registry, files: &Files<'_>) -> Result<(Table, bool), Failure> {
     let result = match files.find_imports(registry)? {
         Some(versions) => test(registry, files, &versions)?,
         None => test_in_copy(registry, files)?,
@@ -45,9 +106,7 @@ pub(super) fn run(registry: &Registry, files: &Files<'_>, output: Output) -> Res
     let causes = Vec::from_iter(result["messages"].as_array().into_iter().flatten().filter_map(Value::as_str));
     let mut table = Table::new(&["subject", "compatible", "cause"]);
     table.row(cells![&*files.options.subject, is_compatible, causes.join("; ")]);
-    let printed = output.print(&table);
-    // A reader that closes the pipe early must not turn the result into a success.
-    if is_compatible { printed.map(|()| ExitCode::SUCCESS) } else { Ok(ExitCode::from(FAILED)) }
+    Ok((table, is_compatible))
 }
 
 fn test(registry: &Registry, files: &Files<'_>, versions: &Versions<'_>) -> Result<Value, Error> {

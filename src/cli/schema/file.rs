@@ -18,7 +18,8 @@ pub(super) struct NewSchema {
     /// Name of the subject, such as orders-value.
     pub(super) subject: String,
     /// File with the schema.
-    file: PathBuf,
+    #[arg(required = true)]
+    file: Option<PathBuf>,
     /// Format of the schema [default: by the file's ending, .avsc, .proto or .json]
     #[arg(long = "type", value_name = "FORMAT", value_parser = ["avro", "protobuf", "json"], ignore_case = true)]
     format: Option<String>,
@@ -43,20 +44,22 @@ pub(super) struct Files<'a> {
 pub(super) type Versions<'a> = HashMap<&'a str, Value>;
 
 impl NewSchema {
+    pub(super) fn has_file(&self) -> bool {
+        self.file.is_some()
+    }
+
     pub(super) fn read(&self) -> Result<Files<'_>, Failure> {
-        let failure = |cause: &dyn std::fmt::Display| usage(format!("could not read {}: {cause}", self.file.display()));
+        let path = self.file.as_deref().ok_or_else(|| usage("name the file with the schema"))?;
+        let failure = |cause: &dyn std::fmt::Display| usage(format!("could not read {}: {cause}", path.display()));
         let mut bytes = Vec::new();
-        let read = std::fs::File::open(&self.file).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
+        let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
         if read.map_err(|error| failure(&error))? as u64 == FILE_BYTES_MAX {
             return Err(failure(&"it is too large for a schema"));
         }
         let text = encoding::decode(&bytes).map_err(|cause| failure(&cause))?;
-        let format = self.format(&text)?;
-        let imports = if format == "PROTOBUF" {
-            read_imports(&self.file, &text, |name| self.takes_file(name))
-        } else {
-            Ok(Vec::new())
-        };
+        let format = self.format(path, &text)?;
+        let imports =
+            if format == "PROTOBUF" { read_imports(path, &text, |name| self.takes_file(name)) } else { Ok(Vec::new()) };
         let imports = imports.and_then(in_order).map_err(|cause| failure(&cause))?;
         Ok(Files { options: self, format, text, imports })
     }
@@ -68,10 +71,10 @@ impl NewSchema {
         is_below && name.ends_with(".proto") && !is_given && !ProtoFile::is_built_in(name)
     }
 
-    fn format(&self, text: &str) -> Result<String, Failure> {
+    fn format(&self, path: &Path, text: &str) -> Result<String, Failure> {
         let is_avro =
             || serde_json::from_str(&without_comments(text)).is_ok_and(|json: Value| json["type"] == "record");
-        let by_ending = match self.file.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
+        let by_ending = match path.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
             Some("avsc") => Some("avro"),
             Some("proto") => Some("protobuf"),
             Some("json") => Some(if is_avro() { "avro" } else { "json" }),
@@ -103,6 +106,12 @@ impl Files<'_> {
         let mut references = self.references(&self.text, versions);
         references.retain(|one| !self.options.reference.contains(one));
         self.post(registry, &path, &self.text, &[&self.options.reference[..], &references].concat())
+    }
+
+    /// The body of its registration, if it is a JSON Schema.
+    pub(super) fn json_registration(&self) -> Option<Value> {
+        (self.format == "JSON")
+            .then(|| json!({"schemaType": self.format, "schema": self.text, "references": self.options.reference}))
     }
 
     /// The subjects that a registration would use.

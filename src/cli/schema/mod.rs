@@ -7,6 +7,7 @@ mod file;
 mod gaps;
 mod list;
 mod lists;
+mod records;
 mod tunnel;
 
 pub(crate) use tunnel::built_in_registry;
@@ -51,14 +52,8 @@ enum Command {
     },
     /// Add a version to a subject, with the files that it imports, and print its id.
     Register(NewSchema),
-    /// Test whether a subject would accept a schema; exit with 1 if not.
-    Check {
-        #[command(flatten)]
-        new: NewSchema,
-        /// Also exit with 1 if the subject does not exist.
-        #[arg(long)]
-        require_subject: bool,
-    },
+    /// Test whether a schema is compatible with a subject, and whether a topic's records match it; exit with 1 if not.
+    Check(check::Arguments),
     /// Show or set the compatibility level of a subject.
     Level {
         /// Name of the subject.
@@ -66,6 +61,14 @@ enum Command {
         /// The new level.
         #[arg(value_parser = LEVELS, ignore_case = true)]
         level: Option<String>,
+    },
+    /// Show or set the mode of a subject; READONLY pins its versions.
+    Mode {
+        /// Name of the subject.
+        subject: String,
+        /// The new mode.
+        #[arg(value_parser = ["READONLY", "READWRITE"], ignore_case = true)]
+        mode: Option<String>,
     },
     /// Copy all subjects to another registry, with their IDs, versions and levels.
     #[command(
@@ -104,19 +107,8 @@ pub(super) fn run(Arguments { call, registry }: &Arguments) -> ExitCode {
                 table.row(cells![&*new.subject, new.read()?.register(&own()?)?]);
                 call.output.print(&table)?;
             }
-            Command::Check { new, require_subject } => {
-                let (registry, files) = (own()?, new.read()?);
-                if let Some(absence) = check::absence(&registry, &new.subject)? {
-                    if *require_subject {
-                        return Err(Error::Refused(check::NO_SUBJECT, absence).into());
-                    }
-                    eprintln!(
-                        "klamm: warning: {}. Any valid schema passes; to fail instead, add --require-subject",
-                        printable(absence)
-                    );
-                }
-                return check::run(&registry, &files, call.output);
-            }
+            Command::Check(arguments) => return check::run(arguments, &own()?, &call.connection, call.output).await,
+            Command::Mode { subject, mode } => set_mode(&own()?, subject, mode.as_deref(), call.output)?,
             Command::Level { subject, level } => set_level(&own()?, subject, level.as_deref(), call.output)?,
             Command::Copy { source, target } => {
                 let (source, target) = (open_named(source)?, target.as_deref().map_or_else(own, open_named)?);
@@ -127,7 +119,11 @@ pub(super) fn run(Arguments { call, registry }: &Arguments) -> ExitCode {
                 let what =
                     version.map_or(format!("subject {subject}"), |number| format!("version {number} of {subject}"));
                 let effect = if *permanent { "can no longer be decoded" } else { "can still be decoded" };
-                if confirmation.confirm(&format!("Records with the schemas of {what} {effect}."), "Delete it?")? {
+                let mut preview = format!("Records with the schemas of {what} {effect}.");
+                if !*permanent && ["-key", "-value"].iter().any(|ending| subject.ends_with(ending)) {
+                    preview += " If its topic has a contract, new ones will break that.";
+                }
+                if confirmation.confirm(&preview, "Delete it?")? {
                     let version = version.map(|number| format!("/versions/{number}")).unwrap_or_default();
                     registry.call(
                         "DELETE",
@@ -170,14 +166,31 @@ fn show(version: &Value, output: Output) -> Result<(), Failure> {
         .try_for_each(|line| if escapes { writeln!(out, "{}", printable(line)) } else { writeln!(out, "{line}") })?)
 }
 
-/// Without a new level, it only prints the present one.
-fn set_level(registry: &Registry, subject: &str, level: Option<&str>, output: Output) -> Result<(), Failure> {
+fn check_subject(registry: &Registry, subject: &str) -> Result<(), Failure> {
     if subject.is_empty() {
         return Err(usage("the name of the subject is empty"));
     }
     if let Some(absence) = check::absence(registry, subject)? {
         eprintln!("klamm: warning: {}", printable(absence));
     }
+    Ok(())
+}
+
+/// Without a new mode, it only prints the present one.
+fn set_mode(registry: &Registry, subject: &str, mode: Option<&str>, output: Output) -> Result<(), Failure> {
+    check_subject(registry, subject)?;
+    let path = format!("/mode/{}", path_segment(subject));
+    if let Some(mode) = mode {
+        registry.call("PUT", &path, &json!({"mode": mode.to_uppercase()}).to_string())?;
+    }
+    let mut table = Table::new(&["subject", "mode"]);
+    table.row(cells![subject, registry.call("GET", &format!("{path}?defaultToGlobal=true"), "")?["mode"].take()]);
+    output.print(&table)
+}
+
+/// Without a new level, it only prints the present one.
+fn set_level(registry: &Registry, subject: &str, level: Option<&str>, output: Output) -> Result<(), Failure> {
+    check_subject(registry, subject)?;
     if let Some(level) = level {
         let body = json!({"compatibility": level.to_uppercase()}).to_string();
         registry.call("PUT", &format!("/config/{}", path_segment(subject)), &body)?;

@@ -4,6 +4,7 @@
 //! * records of one key keep their order: each key has one partition in both topics, and partitions are read in order;
 //! * records that exist at the start are copied with their keys, headers and timestamps, or the command names them and exits with 1.
 
+use super::contract::is_of_contract;
 use super::create::{NewTopic, create, deletion_request};
 use crate::client::{Cluster, Destination, Isolation, Partition, Producer};
 use crate::connection::offline::{Offline, partitions_of};
@@ -144,15 +145,28 @@ async fn prepare_target(cluster: &mut Cluster, arguments: &Arguments) -> Result<
     let original = cluster.current_topic(from).await?.partitions;
     let settings = settings_of(cluster, ResourceType::Topic, from).await?;
     let is_kept = |setting: &&Setting| changes.iter().all(|change| change.split('=').next() != Some(&setting.name));
-    let configs: Vec<String> =
-        settings.iter().filter(is_kept).filter_map(Setting::topic_override).chain(changes.clone()).collect();
+    if changes.iter().any(|change| is_of_contract(change)) {
+        return Err(usage("a copy takes no contract: set it afterwards with `klamm topic alter`"));
+    }
+    // The subjects of a contract have the name of their topic.
+    let (contract, mut configs): (Vec<String>, Vec<String>) =
+        settings.iter().filter(is_kept).filter_map(Setting::topic_override).partition(|one| is_of_contract(one));
+    configs.extend(changes.clone());
     // A partition that is being moved has more replicas for a while.
     let replicas = original.iter().map(|partition| partition.replica_nodes.len()).min();
     let replicas = replicas.and_then(|count| i16::try_from(count).ok());
     let count = partitions.or(i32::try_from(original.len()).ok());
     match create(cluster, &NewTopic { name: to, partitions: count, replicas, configs: &configs }).await {
         Err(Failure::Client(error)) if error.code() == Some(ErrorCode::TopicAlreadyExists.code()) => {}
-        created => return created.map(|_| Prepared::Created),
+        Err(failure) => return Err(failure),
+        Ok(_) => {
+            if !contract.is_empty() {
+                eprintln!(
+                    "klamm: topic {to} has no contract; to add one, register its schemas and use `klamm topic alter`"
+                );
+            }
+            return Ok(Prepared::Created);
+        }
     }
     let targets = partitions_of(cluster, to).await?;
     if !changes.is_empty() {

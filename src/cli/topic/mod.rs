@@ -1,5 +1,6 @@
 //! `klamm topic`: lists, describes, creates, alters, trims, copies and deletes topics.
 
+pub(super) mod contract;
 mod copy;
 pub(super) mod create;
 mod list;
@@ -11,11 +12,13 @@ use super::input::subscription::pattern;
 use super::output::{Output, Table, cells, named, report_done};
 use super::settings::{self, ResourceType, alter, settings_of};
 use super::{ClusterCommand, Confirmation, FAILED, Failure, UNREACHABLE, printable, usage, with_cluster};
+use crate::client::admin::LeaderIds;
 use crate::client::{Cluster, Destination, Isolation, OffsetSpec, Partition, check, topic_name};
 use crate::types::is_internal;
 use crate::types::text::{counted, plural};
 use crate::wire::ErrorCode;
 use clap::Subcommand;
+use contract::Consent;
 use create::{NewTopic, TIMEOUT_MS, create, deletion_request};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
@@ -62,9 +65,12 @@ pub(super) enum Command {
         /// Succeed if the topic already exists.
         #[arg(long)]
         if_not_exists: bool,
+        #[command(flatten)]
+        consent: Consent,
     },
     /// Change the settings of a topic.
-    #[command(after_help = "Example:\n  klamm topic alter orders retention.ms=1d max.message.bytes=")]
+    #[command(after_help = "Examples:\n  klamm topic alter orders retention.ms=1d max.message.bytes=
+  klamm topic alter orders value.validation=content validation.action=report")]
     #[command(visible_alias = "set", aliases = ["edit", "alter-config"])]
     Alter {
         /// Topic to change.
@@ -75,6 +81,8 @@ pub(super) enum Command {
         /// Change a setting [repeatable]
         #[arg(short, long = "config", alias = "set", value_name = "NAME=VALUE")]
         configs: Vec<String>,
+        #[command(flatten)]
+        consent: Consent,
     },
     /// Increase the number of partitions of a topic.
     #[command(
@@ -132,15 +140,18 @@ pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
         match &arguments.command {
             Command::List(arguments) => list::run(cluster, arguments, output).await?,
             Command::Describe { topic, all } => return describe(cluster, output, topic, *all).await,
-            Command::Create { topics, partitions, replicas, configs, if_not_exists } => {
+            Command::Create { topics, partitions, replicas, configs, if_not_exists, consent } => {
                 // The name of a topic cannot contain `=`.
                 let (settings, names): (Vec<_>, Vec<_>) = topics.iter().cloned().partition(|word| word.contains('='));
                 let configs = &[&configs[..], &settings].concat();
                 let template = NewTopic { name: "", partitions: *partitions, replicas: *replicas, configs };
-                create_all(cluster, &names, template, *if_not_exists).await?;
+                create_all(cluster, &names, template, *if_not_exists, *consent).await?;
             }
-            Command::Alter { topic, changes, configs } => {
-                alter(cluster, ResourceType::Topic, topic, &[&configs[..], changes].concat()).await?
+            Command::Alter { topic, changes, configs, consent } => {
+                let changes = [&configs[..], changes].concat();
+                if consent.to_alter(cluster, topic, &changes).await? {
+                    alter(cluster, ResourceType::Topic, topic, &changes).await?;
+                }
             }
             Command::AddPartitions { topic, partitions } => add_partitions(cluster, topic, *partitions).await?,
             Command::SetReplicas(arguments) => return replicas::run(cluster, arguments, output).await,
@@ -159,11 +170,15 @@ async fn create_all(
     names: &[String],
     template: NewTopic<'_>,
     if_not_exists: bool,
+    consent: Consent,
 ) -> Result<(), Failure> {
     if names.is_empty() {
         return Err(usage("no topic: add its name before the settings"));
     }
     for name in names {
+        if !consent.to_change(cluster, name, &[], template.configs)? {
+            continue;
+        }
         match create(cluster, &NewTopic { name, ..template }).await {
             Ok(Some(partitions)) => {
                 report_done(format_args!("created topic {name} with {}", counted(partitions, "partition")))
@@ -325,24 +340,20 @@ async fn delete(
     // A regular expression never matches internal topics. They must be named in full.
     let is_wanted = |topic: &&MetadataResponseTopic| wanted.contains(name_of(topic)) && !(regex && topic.is_internal);
     let topics: Vec<&MetadataResponseTopic> = all.iter().filter(is_wanted).collect();
-    let previewed = PreviewedTopics::look_up(cluster, topics.iter().map(|topic| name_of(topic)).collect()).await?;
-    let led = |topic: &MetadataResponseTopic| {
+    let previewed = PreviewedTopics::of(topics.iter().copied());
+    let led = topics.iter().flat_map(|topic| {
         let led = topic.partitions.iter().filter(|partition| partition.leader_id.0 >= 0);
-        Vec::from_iter(led.map(|partition| (name_of(topic).to_owned(), partition.partition_index)))
-    };
-    // The records after an open transaction are deleted, too.
-    let all_led = Vec::from_iter(topics.iter().flat_map(|topic| led(topic)));
-    let (starts, ends) = starts_and_ends(cluster, &all_led, Isolation::ReadUncommitted).await?;
+        led.map(|partition| ((name_of(topic).to_owned(), partition.partition_index), partition.leader_id.0))
+    });
+    let counts = count_records(cluster, led.collect()).await?;
     let mut preview = String::from("This deletes topics with all their records:\n");
     for topic in &topics {
         let name = name_of(topic);
-        let partitions = led(topic);
-        let unknown = match topic.partitions.len() - partitions.len() {
+        let unknown = match topic.partitions.iter().filter(|partition| partition.leader_id.0 < 0).count() {
             0 => String::new(),
             count => format!(", and an unknown number in {} without a leader", counted(count, "partition")),
         };
-        let count = |partition: &Partition| Some((ends.get(partition)? - starts.get(partition)?).max(0));
-        let records = plural(partitions.iter().filter_map(count).sum::<i64>(), "record");
+        let records = plural(counts.get(name).copied().unwrap_or(0), "record");
         preview += &format!("  {name}: {}, up to {records}{unknown}\n", plural(topic.partitions.len(), "partition"));
         preview.extend(crate::tools::losses::for_topic(name).map(|loss| format!("    {loss}\n")));
     }
@@ -360,4 +371,22 @@ async fn delete(
     }
     report_done(format_args!("deleted {}", named("topic", &topics.into_iter().map(name_of).collect::<Vec<_>>())));
     Ok(())
+}
+
+/// For each topic, the most records that it can have, also behind an open transaction.
+async fn count_records(cluster: &mut Cluster, leaders: LeaderIds) -> Result<HashMap<String, i64>, Failure> {
+    let mut counts = HashMap::new();
+    let mut add = |(topic, _): Partition, count: i64| *counts.entry(topic).or_default() += count.max(0);
+    let found = cluster.admin().offset_ranges(&leaders).await.found;
+    // A leader may have moved.
+    let missing = Vec::from_iter(leaders.into_keys().filter(|partition| !found.contains_key(partition)));
+    found.into_iter().for_each(|(partition, range)| add(partition, range.end - range.start));
+    if !missing.is_empty() {
+        let (starts, ends) = starts_and_ends(cluster, &missing, Isolation::ReadUncommitted).await?;
+        for (partition, end) in ends {
+            let start = starts.get(&partition).copied().unwrap_or(end);
+            add(partition, end - start);
+        }
+    }
+    Ok(counts)
 }

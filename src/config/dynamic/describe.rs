@@ -125,7 +125,33 @@ pub fn default_broker_entries(broker: &BrokerConfig) -> Vec<ConfigEntry> {
 
 /// A topic's settings with these overrides, sorted by name.
 pub fn topic_entries(overrides: &BTreeMap<String, String>, broker: &BrokerConfig) -> Vec<ConfigEntry> {
-    let shown = topic_table::SETTINGS.iter().filter(|topic| topic.visibility == Visibility::Shown);
+    wanted_topic_entries(overrides, broker, |_| true)
+}
+
+/// Those among them whose names are wanted. The others cost nothing.
+pub fn wanted_topic_entries(
+    overrides: &BTreeMap<String, String>,
+    broker: &BrokerConfig,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Vec<ConfigEntry> {
+    select_topic_entries(overrides, broker, |topic| {
+        is_wanted(topic.name) && (topic.visibility == Visibility::Shown || overrides.contains_key(topic.name))
+    })
+}
+
+/// All of them, with Klamm's own settings even if they are not set.
+pub fn all_topic_entries(overrides: &BTreeMap<String, String>, broker: &BrokerConfig) -> Vec<ConfigEntry> {
+    let is_of_others = |name: &str| name.starts_with("confluent.") || name.starts_with("redpanda.");
+    select_topic_entries(overrides, broker, |topic| overrides.contains_key(topic.name) || !is_of_others(topic.name))
+}
+
+fn select_topic_entries(
+    overrides: &BTreeMap<String, String>,
+    broker: &BrokerConfig,
+    is_selected: impl Fn(&Setting) -> bool,
+) -> Vec<ConfigEntry> {
+    let shown =
+        topic_table::SETTINGS.iter().filter(|topic| topic.visibility != Visibility::Internal && is_selected(topic));
     shown.map(|topic| overridden(topic, Vec::new(), overrides, ConfigSource::DynamicTopic, broker)).collect()
 }
 

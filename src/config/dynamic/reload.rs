@@ -42,6 +42,7 @@ impl BrokerConfig {
             waiting.extend(self.native_texts.changed(&read.native_texts));
         }
         waiting.extend((self.mirrors != read.mirrors).then_some("[mirror.NAME]"));
+        waiting.extend((self.admin.ingest.webhooks != read.admin.ingest.webhooks).then_some("[ingest.webhook.NAME]"));
         let is_new = |topic: &StartTopic| self.start_topics.iter().all(|known| known.name != topic.name);
         waiting.extend(read.start_topics.iter().any(is_new).then_some("[topic.NAME]"));
         let mut config = BrokerConfig::resolve(settings, self.native())?;

@@ -1,5 +1,6 @@
 //! Settings of the console, metrics and health checks.
 
+use super::ingest::IngestConfig;
 use super::listeners::listener::HostPort;
 use super::listeners::password::Password;
 use super::listeners::tls_config::TlsConfig;
@@ -35,6 +36,8 @@ pub struct AdminConfig {
     pub schema_registry: Option<Password>,
     /// `[registry] listen`: the address of the built-in schema registry, which also has these logins, and this TLS. `None`: disabled.
     pub registry_listen: Option<HostPort>,
+    /// The listener for writing over HTTP, which has only the TLS in common with the console.
+    pub ingest: IngestConfig,
     /// The TLS configuration. `None`: unencrypted.
     pub tls: Option<TlsConfig>,
 }
@@ -84,6 +87,7 @@ impl Default for AdminConfig {
             masks: Vec::new(),
             schema_registry: None,
             registry_listen: None,
+            ingest: IngestConfig::default(),
             tls: None,
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! Names, defaults and meanings are Kafka's (`org.apache.kafka.common.config.TopicConfig`).
 
+use super::contract::Contract;
 use super::mirrored::Mirrored;
 use super::throttles::Throttled;
 use super::tier::{Threshold, Tiering};
@@ -86,6 +87,8 @@ pub struct LogConfig {
     pub throttled_as_follower: Throttled,
     /// The mirror that has created the topic.
     pub mirrored: Option<Arc<Mirrored>>,
+    /// The rules for keys and values.
+    pub contract: Option<Contract>,
     /// `remote.storage.enable`, `remote.log.copy.disable` and `remote.log.delete.on.disable`.
     pub tiering: Tiering,
     /// `local.retention.ms` and `local.retention.bytes`: when a segment that the bucket has leaves the disk.
@@ -186,6 +189,7 @@ impl LogConfig {
             throttled_as_leader: Throttled::Nothing,
             throttled_as_follower: Throttled::Nothing,
             mirrored: None,
+            contract: Contract::from_configs(layers.overrides),
             tiering,
             local_retention: layers.threshold("local.retention.ms", "local.retention.bytes")?,
             upload_lag: layers.threshold("remote.copy.lag.ms", "remote.copy.lag.bytes")?,

@@ -78,7 +78,7 @@ impl StartTopic {
         if self.partitions.into_iter().chain(self.replication_factor.map(i32::from)).any(|count| count < 1) {
             return Err(invalid("partitions and replication must be at least 1".into()));
         }
-        check_topic_configs(&self.settings).map_err(invalid)
+        check_topic_configs(&self.settings).and_then(|()| crate::Contract::check(&self.settings)).map_err(invalid)
     }
 }
 

@@ -12,6 +12,7 @@ use super::assignment::{Assignment, Layer};
 use super::references::{Providers, check_unresolved};
 use super::{mirror_keys, properties};
 use crate::error::{Error, Place, Warning};
+use crate::model::ingest::Webhook;
 use crate::model::listeners::listener;
 use crate::model::mirror::MirrorConfig;
 use crate::model::start_topics::StartTopic;
@@ -165,6 +166,9 @@ impl TomlFile<'_> {
         for (key, value) in table {
             match KEYS.iter().find(|known| known.section == section && known.key == key.get_ref().as_ref()) {
                 Some(known) => wrong.extend(self.read_key(known, value, file).err()),
+                None if (section, key.get_ref().as_ref()) == ("ingest", "webhook") => {
+                    wrong.extend(self.read_webhooks(value).map(|all| file.native.admin.ingest.webhooks = all).err());
+                }
                 None => wrong.extend(self.misplaced(key, value, || {
                     let known = KEYS.iter().filter(|known| known.section == section).map(|known| known.key);
                     unknown_name(&format!("key in [{section}]"), key.get_ref(), known)
@@ -195,6 +199,19 @@ impl TomlFile<'_> {
             }
         }
         Ok(())
+    }
+
+    fn read_webhooks(&self, sections: &Spanned<DeValue<'_>>) -> Result<Vec<Webhook>, Error> {
+        let mut webhooks = Vec::new();
+        for (name, section) in self.table("ingest.webhook.NAME", sections)? {
+            let mut keys = Vec::new();
+            for (key, value) in self.table("ingest.webhook.NAME", section)? {
+                let text = Webhook::read_key(key.get_ref(), value.get_ref().as_str());
+                keys.push((key.get_ref().as_ref(), text.map_err(|message| self.error(key.span(), "", message))?));
+            }
+            webhooks.push(Webhook::new(name.get_ref(), &keys).map_err(|message| self.error(name.span(), "", message))?);
+        }
+        Ok(webhooks)
     }
 
     fn read_mirrors(&self, sections: &DeTable<'_>, into: &mut Vec<MirrorConfig>, wrong: &mut Vec<Error>) {

@@ -143,6 +143,10 @@ impl Native {
             ("registry", "listen") => {
                 self.admin.registry_listen = if text.is_empty() { None } else { Some(HostPort::parse(text)?) };
             }
+            ("ingest", "listen") => {
+                self.admin.ingest.listen = if text.is_empty() { None } else { Some(HostPort::parse(text)?) };
+            }
+            ("ingest", "open") => self.admin.ingest.is_open = text == "true",
             ("admin", "tls") => self.admin_speaks_tls = Some(text == "true"),
             ("admin", "partition_metrics") => {
                 self.admin.partition_metrics = match text {
@@ -284,7 +288,7 @@ pub(crate) fn whole_number(integer: &DeInteger<'_>) -> Result<i64, String> {
     i64::from_str_radix(integer.as_str(), integer.radix()).map_err(|_| format!("{integer} is too large"))
 }
 
-/// The keys outside `[[listener]]`, `[topic.NAME]`, `[mirror.NAME]` and `[kafka]`.
+/// The keys outside `[[listener]]`, `[topic.NAME]`, `[mirror.NAME]`, `[ingest.webhook.NAME]` and `[kafka]`.
 pub static KEYS: &[NativeKey] = &[
     key("node", "id", Form::Number).sets("node.id"),
     key("node", "data_dir", Form::String).sets("log.dirs"),
@@ -319,6 +323,8 @@ pub static KEYS: &[NativeKey] = &[
     key("admin", "schema_registry", Form::String),
     key("admin", "partition_metrics", Form::Word(&["auto", "always", "never"])),
     key("registry", "listen", Form::String),
+    key("ingest", "listen", Form::String),
+    key("ingest", "open", Form::Truth),
     key("security", "first_users", Form::String),
     key("validation", "compressed_batches", Form::Word(&["header", "strict"])),
 ];
@@ -336,6 +342,7 @@ pub(crate) static SECTIONS: &[&str] = &[
     "cluster",
     "admin",
     "registry",
+    "ingest",
     "security",
     "validation",
     "mirror",

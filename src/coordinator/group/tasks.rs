@@ -37,8 +37,7 @@ impl GroupCoordinator {
             let image = take_current(&mut images);
             self.runtime.partitions().wait_applied(image.position.offset).await;
             self.host();
-            let mut deleted = image.topic_map().changes_since(&known).deleted;
-            deleted.retain(|topic| image.topic_by_id(topic.id).is_none());
+            let deleted = image.deleted_since(&known);
             let deleted = HashMap::from_iter(deleted.into_iter().map(|topic| (topic.name.clone(), topic.id)));
             if !deleted.is_empty() {
                 self.delete_topics(&deleted);

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a login counts only if this client could log in with it at a listener for clients.
 
-use super::passwords::{Proof, Turns};
+use super::passwords::{KnownPasswords, Proof, Turns};
 use crate::config::{BrokerConfig, ClientAuth, Listener, SaslMechanism};
 use crate::connections::Peer;
 use crate::metadata::ClusterImage;
@@ -20,14 +20,18 @@ pub(super) struct KafkaLogins(Vec<ClientListener>);
 struct ClientListener {
     config: Listener,
     security: Arc<ListenerSecurity>,
+    known: KnownPasswords,
 }
 
 impl KafkaLogins {
     /// `security` is in the order of the listeners in `config`.
     pub(super) fn new(config: &BrokerConfig, security: &[Arc<ListenerSecurity>]) -> KafkaLogins {
         let for_clients = config.listeners.iter().zip(security).filter(|(one, _)| config.is_for_clients(one));
-        let listeners =
-            for_clients.map(|(one, security)| ClientListener { config: one.clone(), security: security.clone() });
+        let listeners = for_clients.map(|(one, security)| ClientListener {
+            config: one.clone(),
+            security: security.clone(),
+            known: KnownPasswords::default(),
+        });
         KafkaLogins(listeners.collect())
     }
 
@@ -62,11 +66,16 @@ impl KafkaLogins {
             let takes_tokens = || sasl.config.mechanisms.keys().map(|one| *one == SaslMechanism::OAuthBearer);
             match proof {
                 Proof::Password(user, password) if takes_tokens().any(|takes| !takes) => {
+                    if let Some(credential) = listener.known.find(user, password, image) {
+                        return Ok(Some((Principal::user(user), credential)));
+                    }
                     let (security, known) = (listener.security.clone(), image.clone());
-                    let (name, password) = (user.clone(), password.clone());
-                    let check = move || security.sasl.iter().any(|sasl| sasl.is_password(&known, &name, &password));
+                    let (name, given) = (user.clone(), password.clone());
+                    let check = move || security.sasl.iter().any(|sasl| sasl.is_password(&known, &name, &given));
                     if turns.check(check).await {
-                        return Ok(Some((Principal::user(user), Credential::password(image, user))));
+                        let credential = Credential::password(image, user);
+                        listener.known.add(user, password, &credential);
+                        return Ok(Some((Principal::user(user), credential)));
                     }
                     refusal = Some("The name or the password is wrong. Use those of a Kafka user.".into());
                 }

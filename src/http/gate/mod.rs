@@ -1,8 +1,8 @@
-//! Authenticates requests to the console and the schema registry.
+//! Authenticates requests to the console, the schema registry and the listener for records.
 //!
 //! Invariants:
 //! * a visitor is the principal that they would be at a client listener which their address can reach. Only the settings under `[admin]`
-//!   give more;
+//!   give more, and those under `[ingest]` at that listener;
 //! * a console without `password`, `users` or `acls` is only available on this machine, unless `open` is set;
 //! * another site cannot use the console through the browser of a permitted user: neither by pointing its own host name here (DNS
 //!   rebinding) nor by submitting a form.
@@ -47,6 +47,7 @@ const LOGGED_CHARACTERS: usize = 100;
 pub(super) enum Door {
     Console,
     Registry,
+    Ingest,
 }
 
 /// The visitors that a service admits besides the operators in `[admin]`.
@@ -88,11 +89,16 @@ impl Gate {
             Door::Registry if admin.has_logins() => Guests::WithLogin,
             Door::Registry if admin.is_open || !kafka.exist() => Guests::All,
             Door::Console | Door::Registry if is_open_at_kafka => Guests::All,
-            Door::Console | Door::Registry => Guests::WithLogin,
+            Door::Ingest if admin.ingest.is_open => Guests::All,
+            // A webhook needs a tunnel or a proxy, behind which every visitor looks local.
+            Door::Ingest if is_open_at_kafka && address.is_loopback() && admin.ingest.webhooks.is_empty() => {
+                Guests::All
+            }
+            Door::Console | Door::Registry | Door::Ingest => Guests::WithLogin,
         };
         Gate {
             door,
-            config: admin.clone(),
+            config: if door == Door::Ingest { AdminConfig::default() } else { admin.clone() },
             is_local: address.is_loopback(),
             guests,
             kafka,
@@ -217,7 +223,12 @@ impl Gate {
             (_, Door::Registry) if self.config.has_logins() => {
                 self.kafka.advice(peer) + " The logins of the console work too."
             }
-            (_, Door::Console | Door::Registry) => self.kafka.advice(peer),
+            (_, Door::Ingest) if !self.kafka.exist() => {
+                "This listener needs a Kafka login, because it has webhooks or is not \
+                on loopback. Add a Kafka listener with logins, or admit everybody with open = true under [ingest]."
+                    .into()
+            }
+            (_, Door::Console | Door::Registry | Door::Ingest) => self.kafka.advice(peer),
         }
     }
 
@@ -231,6 +242,7 @@ impl Gate {
         let door = match self.door {
             Door::Console => "the console",
             Door::Registry => "the schema registry",
+            Door::Ingest => "the ingest listener",
         };
         if self.login_warnings.is_new(peer.ip(), &user) {
             warn!(%peer, user, "login at {door} failed");

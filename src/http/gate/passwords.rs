@@ -1,11 +1,19 @@
 //! Reads the password or token of a request, and checks passwords.
 
 use crate::config::Password;
+use crate::metadata::ClusterImage;
+use crate::viewer::Credential;
+use aws_lc_rs::hmac;
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use parking_lot::Mutex;
+use std::collections::HashMap;
 use subtle::ConstantTimeEq;
+
+/// Beyond this, all are forgotten.
+const KNOWN_USERS_MAX: usize = 10_000;
 
 /// What the header `Authorization` offers as a login.
 #[derive(PartialEq, Eq)]
@@ -42,6 +50,39 @@ impl Turns {
         let _turn = self.0.lock().await;
         let checked = tokio::task::spawn_blocking(is_password).await;
         checked.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
+    }
+}
+
+/// The last correct password of each user, as a keyed hash, so that not every request derives a SCRAM key.
+#[derive(Debug)]
+pub(super) struct KnownPasswords {
+    key: hmac::Key,
+    users: Mutex<HashMap<String, (hmac::Tag, Credential)>>,
+}
+
+impl Default for KnownPasswords {
+    fn default() -> KnownPasswords {
+        KnownPasswords {
+            key: hmac::Key::new(hmac::HMAC_SHA256, uuid::Uuid::new_v4().as_bytes()),
+            users: Mutex::default(),
+        }
+    }
+}
+
+impl KnownPasswords {
+    /// The credential of a password that was correct, and has not been changed or deleted since.
+    pub(super) fn find(&self, user: &str, password: &str, image: &ClusterImage) -> Option<Credential> {
+        let given = hmac::sign(&self.key, password.as_bytes());
+        let (known, credential) = self.users.lock().get(user)?.clone();
+        (bool::from(known.as_ref().ct_eq(given.as_ref())) && credential.is_valid(image)).then_some(credential)
+    }
+
+    pub(super) fn add(&self, user: &str, password: &str, credential: &Credential) {
+        let mut users = self.users.lock();
+        if users.len() >= KNOWN_USERS_MAX {
+            users.clear();
+        }
+        users.insert(user.into(), (hmac::sign(&self.key, password.as_bytes()), credential.clone()));
     }
 }
 

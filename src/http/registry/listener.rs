@@ -5,9 +5,9 @@
 use super::sender::Sender;
 use super::{Registry, with_status};
 use crate::config::BrokerConfig;
-use crate::connections::{self, Peer};
+use crate::connections::Peer;
 use crate::gate::{Door, Gate};
-use crate::listener::LimitedListener;
+use crate::listener::{LimitedListener, Served};
 use crate::security::ListenerSecurity;
 use crate::server::api::Services;
 use crate::wire::extensions::schemas::RestRequest;
@@ -16,25 +16,20 @@ use axum::body::to_bytes;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::header::{CONTENT_TYPE, ORIGIN, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{Method, StatusCode};
-use axum::middleware::from_fn;
 use axum::response::{IntoResponse, Response};
 use klamm_registry::{BODY_BYTES_MAX, Error};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
-use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Each serializer keeps its own. Beyond this, idle ones are closed.
 const CONNECTIONS_MAX: usize = 1000;
 
 /// Dropping it closes the listener.
 pub struct RegistryListener {
-    address: SocketAddr,
     shared: Arc<Shared>,
-    served: JoinHandle<io::Result<()>>,
-    end: DropGuard,
+    served: Served,
 }
 
 struct Shared {
@@ -53,20 +48,17 @@ impl RegistryListener {
         config: &BrokerConfig,
         security: &[Arc<ListenerSecurity>],
     ) -> io::Result<RegistryListener> {
-        let (address, end) = (listener.local_addr()?, CancellationToken::new());
-        let gate = Gate::new(Door::Registry, address.ip(), config, security);
+        let gate = Gate::new(Door::Registry, listener.local_addr()?.ip(), config, security);
         let tls = security.get(config.listeners.len()).cloned();
         let listener = LimitedListener::new(listener, tls, &gate, CONNECTIONS_MAX);
         let shared = Arc::new(Shared { registry: OnceLock::new(), gate });
-        let router = Router::new().fallback(respond).layer(from_fn(connections::track)).with_state(shared.clone());
-        let served = axum::serve(listener, router.into_make_service_with_connect_info::<Peer>());
-        let served = tokio::spawn(served.with_graceful_shutdown(end.clone().cancelled_owned()).into_future());
-        Ok(RegistryListener { address, shared, served, end: end.drop_guard() })
+        let router = Router::new().fallback(respond).with_state(shared.clone());
+        Ok(RegistryListener { shared, served: Served::new(listener, router)? })
     }
 
     /// The address on which it listens.
     pub fn address(&self) -> SocketAddr {
-        self.address
+        self.served.address
     }
 
     /// Begins to answer from the topic of a started broker.
@@ -76,8 +68,7 @@ impl RegistryListener {
 
     /// Completes responses that are in progress and closes the listener.
     pub async fn stop(self) {
-        drop(self.end);
-        let _ = tokio::time::timeout(crate::LAST_RESPONSES_TIMEOUT, self.served).await;
+        self.served.stop().await;
     }
 }
 

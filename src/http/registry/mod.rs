@@ -4,20 +4,23 @@
 //! * a response reflects all that any broker had acknowledged before its request. Only while the topic is unavailable, the schema of an
 //!   id comes from the last known state;
 //! * records are appended only to the log from which they were decided;
-//! * there is no background work, so the first request or scrape reads the topic.
+//! * only the contracts of topics cause background work. Without one, the first request or scrape reads the topic.
 
+mod contracts;
 mod listener;
 mod reading;
 mod sender;
 mod writing;
 
+pub use contracts::follow_contracts;
 pub use listener::RegistryListener;
 
-use crate::config::Mirrored;
+use crate::config::{Contract, Mirrored};
 use crate::runtime::logging::{info, warn};
 use crate::runtime::on_blocking_pool;
 use crate::security::{Principal, Resource};
 use crate::server::api::{SchemaRegistry, Services};
+use crate::server::contracts::READ_TIMEOUT;
 use crate::tools::schema::Transport;
 use crate::types::Backoff;
 use crate::viewer::Viewer;
@@ -140,6 +143,8 @@ impl Registry {
                 info!(principal = %viewer.principal(), peer = %viewer.peer, operation = method, path = target, "changed the schema registry");
                 // So that this broker can serve the new id even if the leader fails next.
                 let _ = self.reader.catch_up().await;
+                drop(turn);
+                self.services.contracts.refresh(Instant::now() + READ_TIMEOUT).await;
                 Ok(Ok(body))
             }
             Appended::Outdated => Ok(Err("it has changed meanwhile, or has records that are not replicated".into())),
@@ -160,7 +165,13 @@ impl Registry {
             let Call { request: RestRequest { method, target, body }, sender } = &*call;
             let image = services.image();
             let is_copy = |topic: &str| image.topic(topic).is_some_and(|one| one.configs.contains_key(Mirrored::STATE));
+            let contract = |topic: &str| Contract::from_configs(&image.topic(topic)?.configs);
             let request = Request {
+                is_contract: &|subject| match subject.rsplit_once('-') {
+                    Some((topic, "key")) => contract(topic).is_some_and(|contract| contract.key.are_any()),
+                    Some((topic, "value")) => contract(topic).is_some_and(|contract| contract.value.are_any()),
+                    Some(_) | None => false,
+                },
                 allows: &|right, topic| sender.allows(&services, right, topic),
                 has_acls: &|topic| services.authorizer.is_protected(Resource::Topic(topic)),
                 is_foreign: &|topic| is_copy(topic) && !is_copy(SCHEMAS_TOPIC),

@@ -120,6 +120,7 @@ fn decide_change(
     if let ConfiguredResource::Topic(name) = &change.of {
         mirrors::check_change(&before, &configs)?;
         tiering::check_name(name, &configs)
+            .and_then(|()| super::contracts::check(image, name, &configs))
             .and_then(|()| tiering::check(image, &before, &configs, rules))
             .map_err(TopicError::InvalidConfig)?;
     }

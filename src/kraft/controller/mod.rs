@@ -15,6 +15,7 @@ mod acls;
 mod broker;
 mod cluster;
 mod configs;
+mod contracts;
 mod error;
 mod features;
 mod initial_metadata;

@@ -174,6 +174,7 @@ fn decide_topic(
     }
     let configs = check_configs(topic, rules.config_check)?;
     super::tiering::check_name(name.as_str(), &configs).map_err(TopicError::InvalidConfig)?;
+    super::contracts::check(image, name.as_str(), &configs).map_err(TopicError::InvalidConfig)?;
     topic.check_creator()?;
     mirrors::check_creation(image, &topic.name, &configs)?;
     let id = choose_id(mirrors::requested_id(image, &configs));

@@ -96,6 +96,8 @@ pub struct MembershipConfig {
     pub ignores_case: bool,
     /// Whether the broker has `url` in `[tier]`.
     pub has_bucket: bool,
+    /// Whether it checks the contracts of topics.
+    pub checks_contracts: bool,
     /// Whether it probes its links to other brokers.
     pub probes_links: bool,
     /// The boot id of its machine, if that is known.

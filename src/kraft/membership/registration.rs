@@ -3,7 +3,7 @@
 use super::{ClusterMembership, MembershipConfig};
 use crate::client::text;
 use crate::metadata::{
-    BUCKET, CLUSTER_FEATURES, IGNORES_CASE, LEASES, LINK_PROBES, LOG_REPORTS, MARKER_BATCHES, MIRRORS,
+    BUCKET, CLUSTER_FEATURES, CONTRACTS, IGNORES_CASE, LEASES, LINK_PROBES, LOG_REPORTS, MARKER_BATCHES, MIRRORS,
     RECORD_SELECTION, SupportedFeature,
 };
 use crate::runtime::logging::warn;
@@ -47,6 +47,7 @@ impl MembershipConfig {
             .chain(case)
             .chain(probes.into_iter().flatten())
             .chain(bucket)
+            .chain(self.checks_contracts.then_some(&CONTRACTS))
             .map(SupportedFeature::from)
             .chain(self.boot_id.as_deref().map(SupportedFeature::for_boot_id))
             .map(|feature| {

@@ -100,6 +100,7 @@ pub(super) fn inspect(directory: &StoppedDirectory) -> Result<(Option<ClusterIma
     let image = Quorum::read(&metadata, &config)?;
     image
         .check_no_mirrors()
+        .and_then(|()| image.check_no_contracts())
         .and_then(|()| image.check_no_tiering())
         .map_err(|reason| Error::Unservable(vec![reason]))?;
     if image.controllers.contains_key(&node_id) && !image.brokers.keys().eq([&node_id]) {

@@ -99,6 +99,8 @@ pub const MIRRORS: Feature = Feature { name: "klamm.mirror.version", levels: 0..
 /// A feature that Klamm's brokers name when they register in a cluster, and that is never finalized: they append all markers of a request
 /// before they wait for any.
 pub const MARKER_BATCHES: Feature = Feature { name: "klamm.marker.batches.version", levels: 0..=1, initial: 0 };
+/// A feature that a broker names when it registers if it checks the contracts of topics. It is never finalized.
+pub const CONTRACTS: Feature = Feature { name: "klamm.contracts.version", levels: 0..=1, initial: 0 };
 /// A feature that a broker names when it registers if it has a bucket. It is never finalized.
 pub const BUCKET: Feature = Feature { name: "klamm.bucket.version", levels: 0..=1, initial: 0 };
 /// A feature that a controller names when it registers if it responds to pings. It is never finalized.

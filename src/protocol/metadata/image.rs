@@ -18,7 +18,7 @@ use super::quota::{QuotaEntity, Quotas};
 use super::records::{DelegationTokenRecord, MetadataRecord, RegisterControllerRecord};
 use super::scram::{ScramCredential, ScramMechanism};
 use super::topics::{TopicNames, Topics};
-use crate::config::{Mirrored, Tiering};
+use crate::config::{Contract, Mirrored, Tiering};
 use crate::types::{
     BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, ProducerId, TimestampMs, TopicId,
     TopicName,
@@ -181,6 +181,31 @@ impl ClusterImage {
                 Err(format!("the mirror {mirror} still exists; run `klamm mirror remove {mirror}`"))
             }),
         }
+    }
+
+    /// The topics of `before` that no longer exist, under any name.
+    pub fn deleted_since<'a>(&'a self, before: &'a Topics) -> Vec<&'a Arc<Topic>> {
+        let mut deleted = self.topic_map().changes_since(before).deleted;
+        deleted.retain(|topic| self.topic_by_id(topic.id).is_none());
+        deleted
+    }
+
+    /// Checks that a node without contracts can use this metadata.
+    ///
+    /// # Errors
+    /// A topic with a setting of a contract, and the next step.
+    pub fn check_no_contracts(&self) -> Result<(), String> {
+        for topic in self.topics() {
+            let settings = topic.configs.keys().filter(|name| Contract::is_setting(name));
+            let resets = String::from_iter(settings.map(|name| format!(" {name}=")));
+            if !resets.is_empty() {
+                let name = &topic.name;
+                return Err(format!(
+                    "topic {name} has a contract; to remove it, run `klamm topic alter {name}{resets}`"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Checks that a node without the bucket can use this metadata.

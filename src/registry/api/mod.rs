@@ -1,5 +1,6 @@
 //! The routes of the REST API.
 
+mod contracts;
 mod delete;
 mod ids;
 mod read;
@@ -39,6 +40,8 @@ pub struct Request<'a> {
     pub has_acls: &'a dyn Fn(&str) -> bool,
     /// Whether a topic has records that were written with another registry.
     pub is_foreign: &'a dyn Fn(&str) -> bool,
+    /// Whether the contract of a topic uses the subject with this name.
+    pub is_contract: &'a dyn Fn(&str) -> bool,
     /// The events after which `_schemas` may lack ids that are in use. New ids skip ahead once for each.
     pub skip_causes: &'a [String],
 }
@@ -53,6 +56,7 @@ impl<'a> Request<'a> {
             allows: &|_, _| true,
             has_acls: &|_| true,
             is_foreign: &|_| false,
+            is_contract: &|_| false,
             skip_causes: &[],
         }
     }
@@ -65,7 +69,7 @@ pub enum Right {
     Describe,
     /// To register.
     Write,
-    /// To delete or configure.
+    /// To delete or configure, and to add a version to a contract.
     Alter,
 }
 

@@ -83,6 +83,10 @@ impl<'a> Call<'a> {
         if let Some(known) = equal.iter().find(is_same) {
             return Ok(self.describe(known)?.into());
         }
+        if subject.context.is_empty() && (self.request.is_contract)(&subject.name) {
+            // A producer must not loosen its own contract.
+            self.authorize(Right::Alter, subject)?;
+        }
         subject.check().ok().filter(|()| !subject.name.is_empty()).ok_or(Error::InvalidSubject)?;
         let last = self.state.versions(subject).next_back().map_or(0, |last| last.value.version);
         let next =

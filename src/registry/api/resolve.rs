@@ -13,11 +13,11 @@ const REFERENCES_MAX: usize = 100;
 const TEXT_BYTES_MAX: usize = 8 << 20;
 
 #[derive(Default)]
-struct Collected<'a> {
+pub(super) struct Collected<'a> {
     /// Each with its subject.
     names: HashMap<&'a str, &'a Subject>,
     /// Each name with its text, after those that it refers to.
-    texts: Vec<(String, String)>,
+    pub(super) texts: Vec<(String, String)>,
     bytes: usize,
 }
 
@@ -53,10 +53,15 @@ impl<'a> Call<'a> {
     }
 
     fn parse(&self, content: &Content, context: &str, budget: &Budget) -> Result<Parsed, Error> {
-        let mut collected = Collected::default();
-        self.collect(content, context, &mut collected)?;
+        let collected = self.references(content, context)?;
         budget.read(content.schema.len() + collected.bytes)?;
         Parsed::new(content.format(), &content.schema, &collected.texts).map_err(Error::InvalidSchema)
+    }
+
+    /// All schemas that one refers to, directly or not.
+    pub(super) fn references<'c>(&'c self, content: &'c Content, context: &str) -> Result<Collected<'c>, Error> {
+        let mut collected = Collected::default();
+        self.collect(content, context, &mut collected).map(|()| collected)
     }
 
     fn collect<'c>(&'c self, content: &'c Content, context: &str, all: &mut Collected<'c>) -> Result<(), Error> {

@@ -70,7 +70,9 @@ impl Call<'_> {
         if mode == "READWRITE" || mode == "IMPORT" {
             return Ok(mode);
         }
-        Err(Error::NotPermitted(format!("Subject {subject} is in read-only mode. Change that with PUT /mode")))
+        Err(Error::NotPermitted(format!(
+            "Subject {subject} is in read-only mode. Change that with `klamm schema mode`, or PUT /mode"
+        )))
     }
 
     fn config_changes(&self) -> Result<Map<String, Value>, Error> {

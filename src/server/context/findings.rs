@@ -30,6 +30,7 @@ impl Services {
     pub fn service_findings(&self) -> Vec<Finding> {
         let mut findings = Vec::from_iter(self.mirrors.reports().into_iter().flat_map(check_mirror));
         findings.extend(self.tier.get().and_then(|bucket| check_bucket(&bucket.report())));
+        findings.extend(self.contract_findings());
         findings.extend(self.refusals.findings(|principal, host, operation, resource| {
             Cause::for_access(&self.authorizer, principal, host, operation, resource)
         }));

@@ -18,6 +18,7 @@ use crate::client::admin::GroupLag;
 use crate::client_metrics::ClientMetrics;
 use crate::clients::Clients;
 use crate::config::{BrokerConfig, QuotasConfig};
+use crate::contracts::Contracts;
 use crate::coordinator::GroupCoordinator;
 use crate::coordinator::share::{ShareCoordinator, StateStore};
 use crate::coordinator::transaction::TransactionCoordinator;
@@ -165,7 +166,9 @@ pub struct Services {
     pub producers: RecentProducers,
     /// The clients that push their metrics to this broker.
     pub client_metrics: ClientMetrics,
-    /// Permits to recompress batches on blocking threads.
+    /// The schemas of the topics that have a contract.
+    pub contracts: Contracts,
+    /// Permits to recompress batches, or to check their contracts, on blocking threads.
     pub recompression: BlockingPermits,
     /// Whether appends are slow.
     pub append_speed: AppendSpeed,
@@ -223,6 +226,7 @@ impl Services {
             progress: Progress::default(),
             producers: RecentProducers::default(),
             client_metrics: ClientMetrics::default(),
+            contracts: Contracts::default(),
             recompression: BlockingPermits::new(config.max_memory.recompressions()),
             append_speed: AppendSpeed::new(),
             replication: Arc::new(ReplicationTraffic::new(replication_windows(config))),
@@ -236,7 +240,7 @@ impl Services {
     }
 
     /// The handlers of this broker.
-    pub(super) fn into_handlers(self: Arc<Self>) -> Handlers {
+    pub fn into_handlers(self: Arc<Self>) -> Handlers {
         Handlers { context: self.context.clone(), broker: Some(self) }
     }
 

@@ -5,8 +5,9 @@
 
 use super::source::{SourceImage, SourceTopic};
 use crate::client::admin::{SettingChanges, TopicSetting};
-use crate::config::{BrokerConfig, MirrorConfig, MirrorState, Mirrored, check_topic_configs, topic_entries};
+use crate::config::{BrokerConfig, Contract, MirrorConfig, MirrorState, Mirrored, check_topic_configs, topic_entries};
 use crate::types::TimestampMs;
+use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -96,6 +97,12 @@ pub(super) fn wanted_settings(mirror: &MirrorConfig, source: &[TopicSetting], de
             }
         }
     }
+    // A part of a contract, such as one without its strategy for names, could refuse good records.
+    if wanted.skipped.iter().any(|name| Contract::is_setting(name)) || Contract::check(&wanted.configs).is_err() {
+        wanted
+            .skipped
+            .extend(wanted.configs.extract_if(.., |name, _| Contract::is_setting(name)).map(|(name, _)| name));
+    }
     if let Some(least) = mirror.retention_ms {
         let at_source = source.iter().find(|setting| setting.name == "retention.ms");
         let at_source: i64 = at_source.and_then(|setting| setting.value.parse().ok()).unwrap_or(-1);
@@ -182,7 +189,9 @@ fn with_current_names(source: &[TopicSetting]) -> Vec<TopicSetting> {
 }
 
 fn is_copied(mirror: &MirrorConfig, setting: &str) -> bool {
-    !OF_CLUSTER.iter().any(|prefix| setting.starts_with(prefix)) && !mirror.excluded_settings.matches(setting)
+    let lacks_schemas = Contract::is_setting(setting) && !mirror.selects_topic(SCHEMAS_TOPIC);
+    let is_of_cluster = OF_CLUSTER.iter().any(|prefix| setting.starts_with(prefix));
+    !lacks_schemas && !is_of_cluster && !mirror.excluded_settings.matches(setting)
 }
 
 pub(super) fn milliseconds(time: Duration) -> i64 {

@@ -35,8 +35,7 @@ impl Deletions {
     pub(super) fn pending(&self, cx: &Context) -> BTreeSet<TopicId> {
         let (seen, ids) = &mut *self.state.lock();
         let before = std::mem::replace(seen, cx.local.membership.image());
-        let deleted = seen.topic_map().changes_since(before.topic_map()).deleted;
-        ids.extend(deleted.into_iter().map(|topic| topic.id).filter(|id| seen.topic_by_id(*id).is_none()));
+        ids.extend(seen.deleted_since(before.topic_map()).into_iter().map(|topic| topic.id));
         ids.clone()
     }
 

@@ -54,7 +54,8 @@ use crate::log::segment_list::SegmentList;
 use crate::log::sync_state::SyncState;
 use crate::log::unstable_transactions::UnstableTransactions;
 use crate::producer::aborted_transactions::AbortedTransaction;
-use crate::producer::producers::{PendingProducers, ProducerState, Producers, Verification};
+use crate::producer::producers::{PendingProducers, ProducerState, Producers, Verdict, Verification};
+use crate::record::BatchInfo;
 use crate::runtime::logging::error;
 use crate::runtime::{Clock, DiskMutex, DiskRwLock};
 use crate::segment::index::IndexProgress;
@@ -398,6 +399,18 @@ impl Log {
     /// `None` if the producer has a transaction open in this epoch, which needs no verification.
     pub fn begin_verification(&self, producer: ProducerId, epoch: ProducerEpoch) -> Option<Verification> {
         self.state.lock().producers.begin_verification(producer, epoch)
+    }
+
+    /// Whether a batch repeats one that the log has.
+    pub fn is_duplicate(&self, batch: &BatchInfo) -> bool {
+        let state = self.state.lock();
+        matches!(state.producers.check(&state.pending, batch, None), Verdict::Duplicate(_))
+    }
+
+    /// Records that a batch was not stored, and will be sent again. Later batches of a new producer then cannot overtake it.
+    pub fn postpone(&self, batch: &BatchInfo, now: TimestampMs) {
+        let state = &mut *self.state.lock();
+        state.refused.add(&state.producers, batch, now);
     }
 
     /// The idempotent producers of the log.

@@ -1,4 +1,4 @@
-//! The first batches of new producers for which the disk had no room.
+//! The first batches of new producers for which the disk had no room, or whose contract could not be checked.
 //!
 //! An unknown producer may begin with any sequence number. If its first batch is refused and a smaller one after it fits, that one would
 //! be stored, and librdkafka would take both for delivered.

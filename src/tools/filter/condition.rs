@@ -57,6 +57,22 @@ impl Condition {
         }
     }
 
+    /// Strings of which a JSON value needs each to match.
+    pub(super) fn required_strings(&self) -> Vec<&str> {
+        match self {
+            Condition::Any(parts) if parts.len() > 1 => Vec::new(),
+            Condition::Any(parts) | Condition::All(parts) => {
+                parts.iter().flat_map(Condition::required_strings).collect()
+            }
+            Condition::Term(Term { subject: Subject::Path { .. }, test, is_negated: false }) => match test {
+                Test::Equals { text, json: None } => vec![text],
+                Test::Compares(Operator::Equal, wanted) => Vec::from_iter(wanted.value().as_str()),
+                _ => Vec::new(),
+            },
+            Condition::Term(_) => Vec::new(),
+        }
+    }
+
     /// The fields of the value's root that its paths read; `None` if they can read others.
     pub(super) fn only_fields(&self) -> Option<Vec<String>> {
         let paths = self.terms().into_iter().filter_map(|term| match &term.subject {

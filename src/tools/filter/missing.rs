@@ -81,6 +81,11 @@ impl MissingFields {
         }
     }
 
+    /// Whether further records can change the hints.
+    pub fn needs_records(&self) -> bool {
+        !self.missing.is_empty() || (self.compares_value && self.records < SAMPLES_MAX)
+    }
+
     /// A hint for each field that is still missing. There are none before the first record.
     pub fn hints(&self) -> Vec<String> {
         let missing = self.missing.iter().filter(|_| self.records > 0).take(LISTED_MAX);

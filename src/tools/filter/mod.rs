@@ -118,6 +118,17 @@ impl Filter {
         self.condition.terms().iter().any(|term| matches!(term.subject, Subject::Path { .. }))
     }
 
+    /// The fields of the value's root that it reads; `None` if it can read others, the key, or the text of the value.
+    pub fn only_named_fields(&self) -> Option<&[String]> {
+        let reads_text = |term: &&Term| matches!(term.subject, Subject::Key | Subject::Value);
+        self.only_fields.as_deref().filter(|_| !self.condition.terms().iter().any(reads_text))
+    }
+
+    /// Strings of which a JSON value needs each to match.
+    pub fn required_strings(&self) -> Vec<&str> {
+        self.condition.required_strings()
+    }
+
     /// A measure for the memory of its regular expressions, and for the time to compile them.
     pub fn weight(&self) -> usize {
         self.condition.terms().into_iter().map(Term::weight).sum()

@@ -26,7 +26,8 @@ pub struct Delivery<'a> {
 struct Sender<'a, F> {
     delivery: Delivery<'a>,
     create_producer: F,
-    producers: BTreeMap<String, Producer>,
+    /// Each with the number of records that it had sent before the current group.
+    producers: BTreeMap<String, (Producer, u64)>,
     sent: usize,
 }
 
@@ -82,6 +83,18 @@ impl<F: AsyncFnMut(&str) -> Result<Producer, client::Error>> Sender<'_, F> {
                 if unstored > 0 {
                     self.complete(scanner, source, offset).await?;
                 }
+                let Some(offset) = self.find_refused(group) else {
+                    return Err(Error::NotSent { sent: self.sent, offset, cause });
+                };
+                let cause = match cause {
+                    client::Error::Refused(refused) => {
+                        let (topic, index) = &source.partition;
+                        let what =
+                            format!("the dead letter at offset {offset} of {topic}-{index}, sent to {}", refused.what);
+                        client::Refused { what, ..refused }.into()
+                    }
+                    other => other,
+                };
                 return Err(Error::NotSent { sent: self.sent, offset, cause });
             }
             self.sent += group.len();
@@ -91,15 +104,24 @@ impl<F: AsyncFnMut(&str) -> Result<Producer, client::Error>> Sender<'_, F> {
         self.complete(scanner, source, step.until).await
     }
 
+    /// The offset of the letter that a broker has named when it refused these.
+    fn find_refused(&self, letters: &[(i64, &Letter)]) -> Option<i64> {
+        self.producers.iter().find_map(|(topic, (producer, before))| {
+            let position = usize::try_from(producer.refused_record()?.checked_sub(*before)?).ok()?;
+            letters.iter().filter(|(_, letter)| letter.topic == *topic).nth(position).map(|(offset, _)| *offset)
+        })
+    }
+
     /// Sends records, and waits for their acknowledgements.
     async fn send_group(&mut self, scanner: &Scanner<'_>, letters: &[(i64, &Letter)]) -> Result<(), client::Error> {
+        self.producers.values_mut().for_each(|(producer, before)| *before = producer.sent());
         for (_, letter) in letters {
             let topic = &letter.topic;
             if !self.producers.contains_key(topic) {
                 let producer = (self.create_producer)(topic.as_str()).await?;
-                self.producers.insert(topic.clone(), producer.limit_bytes(scanner.targets[topic].bytes_max()));
+                self.producers.insert(topic.clone(), (producer.limit_bytes(scanner.targets[topic].bytes_max()), 0));
             }
-            let producer = self.producers.get_mut(topic).expect("the producer was just created");
+            let (producer, _) = self.producers.get_mut(topic).expect("the producer was just created");
             let message = Message {
                 key: letter.key.as_deref(),
                 value: letter.value.as_deref(),
@@ -110,7 +132,7 @@ impl<F: AsyncFnMut(&str) -> Result<Producer, client::Error>> Sender<'_, F> {
             };
             producer.write_with_raw_headers(&message, &letter.header_slices()).await?;
         }
-        for producer in self.producers.values_mut() {
+        for (producer, _) in self.producers.values_mut() {
             producer.flush().await?;
         }
         Ok(())

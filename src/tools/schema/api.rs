@@ -2,7 +2,7 @@
 //!
 //! Invariant: credentials appear only in the `Authorization` header, never in an error.
 
-use super::{Error, Format, SchemaId, Selector, Tag};
+use super::{Checker, Error, Format, SchemaId, Selector, Tag};
 use crate::config::{Password, RegistryConfig};
 use crate::security::http_client;
 use base64::Engine;
@@ -42,6 +42,12 @@ pub(super) struct RegisteredSchema {
     pub(super) text: String,
     /// The name and text of each schema that it refers to, directly or not. Each follows its own references.
     pub(super) references: Vec<(String, String)>,
+}
+
+impl RegisteredSchema {
+    pub(super) fn checker(&self) -> Result<Checker, String> {
+        Checker::compile(self.format, &self.text, &self.references)
+    }
 }
 
 #[derive(Deserialize)]
@@ -197,18 +203,36 @@ impl Api {
 
     /// Reads a schema with its references.
     pub(super) fn source(&self, selector: &Selector) -> Result<RegisteredSchema, Error> {
-        let subject = match selector {
-            Selector::Id(id) => return self.tagged(Tag::Id(*id), None),
-            Selector::Subject(subject) => subject,
-        };
-        let missing = || Error::NotFound(selector.to_string());
-        let mut response: Response = self.get(&version_path(subject, "latest"), None)?.ok_or_else(missing)?;
-        response.subject.get_or_insert_with(|| subject.clone());
-        self.complete(Tag::Id(SchemaId(response.id.ok_or_else(missing)?)), response)
+        match selector {
+            Selector::Id(id) => self.with_references(Tag::Id(*id), self.find(Tag::Id(*id), None)?),
+            Selector::Subject(subject) => self.version(subject, "latest"),
+        }
     }
 
-    /// Reads the schema of a record with its references. The registry looks for an id in the context that has `subject`.
+    /// Reads a version of a subject with its references.
+    pub(super) fn version(&self, subject: &str, number: &str) -> Result<RegisteredSchema, Error> {
+        let missing = || Error::NotFound(Selector::Subject(subject.into()).to_string());
+        let mut response: Response = self.get(&version_path(subject, number), None)?.ok_or_else(missing)?;
+        response.subject.get_or_insert_with(|| subject.into());
+        self.with_references(Tag::Id(SchemaId(response.id.ok_or_else(missing)?)), response)
+    }
+
+    /// Reads the references of a schema that is not registered. `body` is that of a registration.
+    pub(super) fn draft(&self, body: serde_json::Value) -> Result<RegisteredSchema, Error> {
+        let response = serde_json::from_value(body).map_err(|error| Error::Config(error.to_string()))?;
+        self.with_references(Tag::Id(SchemaId(0)), response)
+    }
+
+    /// Reads the schema of a record, with the references that its decoder needs.
     pub(super) fn tagged(&self, tag: Tag, subject: Option<&str>) -> Result<RegisteredSchema, Error> {
+        let mut response = self.find(tag, subject)?;
+        // Records with a JSON Schema are readable without it.
+        response.references.take_if(|_| response.schema_type.as_deref() == Some("JSON"));
+        self.with_references(tag, response)
+    }
+
+    /// The registry looks for an id in the context that has `subject`.
+    fn find(&self, tag: Tag, subject: Option<&str>) -> Result<Response, Error> {
         let path = match tag {
             Tag::Id(id) => format!("/schemas/ids/{id}"),
             Tag::Guid(guid) => format!("/schemas/guids/{guid}"),
@@ -222,18 +246,17 @@ impl Api {
                         let subjects = self.get::<Vec<String>>(&format!("{path}/subjects{query}"), Some(tag));
                         response.subject = subjects.ok().flatten().and_then(|all| all.into_iter().next());
                     }
-                    return self.complete(tag, response);
+                    return Ok(response);
                 }
                 // The producer may name its subjects in another way.
                 Ok(None) | Err(Error::Schema(..)) => {}
                 Err(error) => return Err(error),
             }
         }
-        let response = self.get(&path, Some(tag))?.ok_or_else(|| Error::NotFound(format!("schema {tag}")))?;
-        self.complete(tag, response)
+        self.get(&path, Some(tag))?.ok_or_else(|| Error::NotFound(format!("schema {tag}")))
     }
 
-    fn complete(&self, tag: Tag, response: Response) -> Result<RegisteredSchema, Error> {
+    fn with_references(&self, tag: Tag, response: Response) -> Result<RegisteredSchema, Error> {
         let format = match response.schema_type.as_deref() {
             Some("AVRO") | None => Format::Avro,
             Some("PROTOBUF") => Format::Protobuf,
@@ -241,11 +264,8 @@ impl Api {
             Some(other) => return Err(Error::Schema(tag, format!("its type is {other}, not AVRO, PROTOBUF or JSON"))),
         };
         let mut source = RegisteredSchema { tag, format, text: response.schema, references: Vec::new() };
-        // Records with a JSON Schema are readable without it.
-        if format != Format::Json {
-            let context = context_of(response.subject.as_deref().unwrap_or_default());
-            self.add_references(&mut source, response.references, context, &mut HashSet::new())?;
-        }
+        let context = context_of(response.subject.as_deref().unwrap_or_default());
+        self.add_references(&mut source, response.references, context, &mut HashSet::new())?;
         Ok(source)
     }
 

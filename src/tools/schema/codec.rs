@@ -5,7 +5,10 @@
 //! * the original bytes never replace JSON that was edited.
 
 use super::api::RegisteredSchema;
-use super::{ColumnType, Decoded, Error, Format, Json, MAGIC, SchemaId, Supplement, Tag, Tagged, avro, json, protobuf};
+use super::{
+    Checker, ColumnType, Decoded, Error, Format, Json, MAGIC, PREFIX_BYTES, SchemaId, Supplement, Tag, Tagged, avro,
+    json, protobuf,
+};
 
 #[derive(Debug)]
 pub(super) enum Schema {
@@ -23,6 +26,8 @@ pub struct Encoder {
     message: Option<String>,
     /// Whether a JSON Schema says that its values are objects.
     declares_objects: bool,
+    /// A JSON Schema, or why it cannot be enforced.
+    checker: Option<Result<Checker, String>>,
 }
 
 impl Schema {
@@ -48,6 +53,15 @@ impl Schema {
             Schema::Json => json::on_one_line(&tagged.data).map(|json| whole(Format::Json, json)),
         };
         decoded.map_err(|reason| Error::Data(tag, reason))
+    }
+
+    /// JSON in which at least these fields have their values. `None` if only [`decode`](Schema::decode) can tell.
+    pub(super) fn decode_fields(&self, data: &[u8], names: &[String]) -> Option<String> {
+        match self {
+            Schema::Avro(schema) => avro::decode_fields(schema, data, names),
+            Schema::Protobuf(schema) => schema.decode_fields(data, names),
+            Schema::Json => None,
+        }
     }
 
     /// Encodes the JSON of a key or value again, to find out what it lacks.
@@ -89,7 +103,13 @@ impl Encoder {
         }
         let declares_objects = source.format == Format::Json
             && Json::field_text(source.text.as_bytes(), "type").is_some_and(|kind| kind == b"\"object\"");
-        Ok(Encoder { id, schema, message: message.map(str::to_owned), declares_objects })
+        let checker = (source.format == Format::Json).then(|| source.checker());
+        Ok(Encoder { id, schema, message: message.map(str::to_owned), declares_objects, checker })
+    }
+
+    /// Why its JSON Schema is not checked, if so.
+    pub fn obstacle(&self) -> Option<&str> {
+        Some(self.checker.as_ref()?.as_ref().err()?)
     }
 
     /// The id that it writes.
@@ -104,7 +124,8 @@ impl Encoder {
 
     /// Whether the JSON can be an array.
     pub fn takes_an_array(&self) -> bool {
-        !self.declares_objects && self.encode(b"[]").is_ok()
+        // A JSON Schema may refuse the empty array, and take others.
+        !self.declares_objects && (self.checker.is_some() || self.encode(b"[]").is_ok())
     }
 
     /// The type of a field at the top of the schema. `None` if there is no such field, and for a JSON Schema.
@@ -116,7 +137,7 @@ impl Encoder {
         }
     }
 
-    /// Encodes a JSON document in Confluent's format. A JSON Schema is not validated, which is the default of Confluent's Java serializer.
+    /// Encodes a JSON document in Confluent's format.
     ///
     /// # Errors
     /// The text is not JSON, or does not match the schema.
@@ -130,7 +151,9 @@ impl Encoder {
     /// As for [`encode`](Encoder::encode), or fields that the JSON lacks would be lost.
     pub fn encode_again(&self, json: &[u8], supplement: &Supplement) -> Result<Vec<u8>, Error> {
         let message = self.select_message(supplement.message.as_deref());
-        let mut bytes = [&[MAGIC][..], &self.id.0.to_be_bytes()].concat();
+        let mut bytes = Vec::with_capacity(PREFIX_BYTES + json.len());
+        bytes.push(MAGIC);
+        bytes.extend(self.id.0.to_be_bytes());
         let original = supplement.original.as_deref().and_then(Tagged::from_prefix);
         let original = original.filter(|original| !self.could_hide_an_edit(original, supplement));
         if let Some(original) = original.filter(|original| self.is_same(original, message, json)) {
@@ -139,6 +162,10 @@ impl Encoder {
             return Err(Error::UnknownFields);
         } else {
             self.schema.encode(Tag::Id(self.id), message, json, &mut bytes)?;
+        }
+        if let Some(Ok(checker)) = &self.checker {
+            let checked = checker.check(&bytes[PREFIX_BYTES..]);
+            checked.map_err(|violation| Error::Data(Tag::Id(self.id), violation.to_string()))?;
         }
         Ok(bytes)
     }

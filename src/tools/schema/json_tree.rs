@@ -64,6 +64,19 @@ impl Json {
         parser.finish().ok()
     }
 
+    /// Calls `visit` with the text of each item of a document, until that returns `None`. Also `None` if the document is no valid array.
+    pub fn visit_items<'a>(document: &'a [u8], mut visit: impl FnMut(&'a [u8]) -> Option<()>) -> Option<()> {
+        let mut parser = Jiter::new(document);
+        let mut next = parser.next_array().ok()?;
+        while let Some(peek) = next {
+            let start = parser.current_index();
+            parser.known_skip(peek).ok()?;
+            visit(parser.slice_to_current(start))?;
+            next = parser.array_step().ok()?;
+        }
+        parser.finish().ok()
+    }
+
     /// The text of a field in a document that is an object. Of several with this name, the last counts.
     pub fn field_text<'a>(document: &'a [u8], name: &str) -> Option<&'a [u8]> {
         let mut found = None;

@@ -15,6 +15,7 @@
 mod api;
 pub mod avro;
 mod built_in;
+mod check;
 mod codec;
 mod column;
 mod file;
@@ -25,9 +26,12 @@ mod proto_file;
 mod proto_limits;
 mod proto_numbers;
 mod proto_text;
+mod proto_types;
+mod proto_walk;
 mod proto_zeros;
 mod protobuf;
 mod registry;
+mod sieve;
 mod subjects;
 mod supplement;
 mod tag;
@@ -37,12 +41,14 @@ mod tests;
 pub use crate::config::RegistryConfig;
 pub use api::{Transport, context_of, path_segment};
 pub use avro::without_comments;
+pub use check::{Breach, Checker, SubjectRules, SubjectVersion, Violation, address_endings};
 pub use codec::Encoder;
 pub use column::ColumnType;
 pub use file::{FileContent, SchemaFile, read_imports};
 pub use json_tree::Json;
 pub use proto_file::ProtoFile;
 pub use registry::Registry;
+pub use sieve::Sieve;
 pub use subjects::ask_briefly;
 pub use supplement::Supplement;
 pub use tag::{Part, Tag, Tagged};
@@ -54,7 +60,7 @@ const MAGIC: u8 = 0;
 const PREFIX_BYTES: usize = 5;
 
 /// The id of a schema in its registry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SchemaId(pub u32);
 
 impl fmt::Display for SchemaId {

@@ -3,10 +3,22 @@
 use super::json_tree::Json;
 use super::number::{in_range, integer_in_double};
 use prost_reflect::{Kind, MessageDescriptor};
+use regex::bytes::Regex;
+use std::sync::LazyLock;
 
 #[derive(Debug, thiserror::Error)]
 #[error("the field cannot hold {0} without a change; write large integers without a point or exponent")]
 pub(super) struct ChangedNumber(String);
+
+/// Whether the JSON may have a number that needs the checks here, or those of `proto_zeros`. The others are short enough to pass through
+/// a double unchanged: they have no exponent, fewer than 16 digits and fewer than 8 decimals, and are not −0.
+pub(super) fn may_change(json: &[u8]) -> bool {
+    static DOUBTFUL: LazyLock<Regex> = LazyLock::new(|| {
+        let forms = r#"(?-u)[0-9.]{16}|\.[0-9]{8}|([0-9.][eE][-+]?[0-9]+|-[0.]+)\s*([",\]}]|$)|\\u00[2-46]"#;
+        Regex::new(forms).expect("the expression is valid")
+    });
+    DOUBTFUL.is_match(json)
+}
 
 /// Puts the floats in quotes that `prost-reflect` would refuse or round wrongly, because it reads a number as a double first. Returns
 /// whether there are any.

@@ -24,7 +24,7 @@ const FAILURES_MAX: usize = 100;
 /// A schema registry. Its methods block while they wait for the registry.
 #[derive(Debug)]
 pub struct Registry {
-    api: Api,
+    pub(super) api: Api,
     cache: Mutex<Cache>,
 }
 
@@ -116,7 +116,7 @@ impl Registry {
         Encoder::new(id, &source, message)
     }
 
-    fn schema(&self, key: Key) -> Result<Arc<Schema>, Error> {
+    pub(super) fn schema(&self, key: Key) -> Result<Arc<Schema>, Error> {
         if let Some(cached) = self.cache.lock().get(&key, Instant::now()) {
             return cached;
         }

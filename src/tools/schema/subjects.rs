@@ -1,7 +1,9 @@
 //! Questions about subjects, for checks before a write, and for hints and links.
 
-use super::{Error, Format, Registry, Tag, path_segment};
+use super::{Checker, Error, Format, Part, Registry, SubjectRules, SubjectVersion, Tag, path_segment};
+use crate::config::Checks;
 use serde_json::Value;
+use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
@@ -25,6 +27,43 @@ impl Registry {
             Some("PROTOBUF") => Format::Protobuf,
             Some(_) => Format::Json,
         }))
+    }
+
+    /// The rules that a contract with these checks would take from a subject.
+    ///
+    /// # Errors
+    /// The registry is unavailable, or refuses a question.
+    pub fn subject_rules(&self, subject: &str, part: Part, checks: Checks) -> Result<SubjectRules, Error> {
+        let path = format!("/subjects/{}/versions", path_segment(subject));
+        let numbers = match self.call("GET", &path, "") {
+            Err(Error::Refused(code, _)) if NOT_FOUND.contains(&code) => Vec::new(),
+            listed => serde_json::from_value(listed?).map_err(|_| Error::NotFound(format!("list for {subject}")))?,
+        };
+        let read = |number: i32| {
+            let source = self.api.version(subject, &number.to_string())?;
+            let guid =
+                self.call("GET", &format!("{path}/{number}"), "")?["guid"].as_str().and_then(|text| text.parse().ok());
+            let tags = guid.map(Tag::Guid).into_iter().chain([source.tag]).collect();
+            let checker = checks.content.then(|| Arc::new(source.checker()));
+            Ok(SubjectVersion { number, tags, format: source.format, checker })
+        };
+        Ok(SubjectRules::new(
+            subject.into(),
+            part,
+            checks,
+            numbers.into_iter().map(read).collect::<Result<_, Error>>()?,
+        ))
+    }
+
+    /// Compiles a schema that is not registered. `body` is that of a registration.
+    ///
+    /// # Errors
+    /// A reference is not available, or the schema cannot be enforced.
+    pub fn draft_checker(&self, body: Value) -> Result<Checker, Error> {
+        self.api
+            .draft(body)?
+            .checker()
+            .map_err(|cause| Error::Config(format!("the schema cannot be enforced: {cause}")))
     }
 
     /// A subject that has this schema, if possible the `usual` one, and the number of that version.

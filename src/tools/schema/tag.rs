@@ -41,7 +41,7 @@ impl Part {
 }
 
 /// The name of a schema in a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Tag {
     /// Unique within a context of the registry.
     Id(SchemaId),
@@ -96,6 +96,11 @@ impl<'a> Tagged<'a> {
         };
         let data = if indexes.is_empty() { Cow::Borrowed(bytes) } else { Cow::Owned([indexes, bytes].concat()) };
         Some(Tagged { tag, data })
+    }
+
+    /// The data without the name of its schema.
+    pub fn data(&self) -> &[u8] {
+        &self.data
     }
 
     /// The data with its id in front. `None` for a GUID.

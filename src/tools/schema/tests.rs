@@ -132,7 +132,7 @@ fn hostile_avro_is_refused_without_large_allocations() {
         (record_of(r#"["null","R"]"#), vec![2; 100_000], "nested deeper"),
         (record_of(r#""R""#), vec![], "nested deeper"),
         (r#""long""#.to_owned(), vec![0xff; 11], "longer than ten bytes"),
-        (r#""long""#.to_owned(), vec![0; 3], "2 bytes are left"),
+        (r#""long""#.to_owned(), vec![0; 3], "bytes after its last field"),
     ] {
         let error = avro_json(&avro_schema(&schema), &bytes).unwrap_err();
         assert!(error.contains(expected), "{schema}: {error}");

@@ -1,4 +1,4 @@
-//! The one way to write into a topic, for `klamm produce`, copies, redrives and the console's form.
+//! The one way to write into a topic, for `klamm produce`, copies, redrives, the console's form and HTTP.
 //!
 //! A [`Target`] looks a topic up once. It chooses the partition of each record, and objects to records that are certain to do harm. A
 //! [`Writer`] joins it with a producer.

@@ -1,6 +1,7 @@
 //! Finds records without a schema in a topic that has a subject. Consumers that expect a schema fail at such a record.
 
 use super::{Note, Objection, Record};
+use crate::config::Contract;
 use crate::schema::{Format, Part, Tagged, ask_briefly};
 use std::sync::Arc;
 
@@ -12,6 +13,7 @@ pub type SubjectLookup = Arc<dyn Fn(&str) -> Result<Option<Format>, String> + Se
 #[derive(Clone)]
 pub(super) struct SubjectCheck {
     topic: String,
+    contract: Option<Contract>,
     /// `None` once the registry has failed, so that it costs one timeout and one note.
     lookup: Option<SubjectLookup>,
     /// For keys and for values.
@@ -27,8 +29,8 @@ enum Verdict {
 }
 
 impl SubjectCheck {
-    pub(super) fn new(topic: &str, lookup: Option<SubjectLookup>) -> SubjectCheck {
-        SubjectCheck { topic: topic.to_owned(), lookup, verdicts: [Verdict::NotAsked; 2] }
+    pub(super) fn new(topic: &str, contract: Option<Contract>, lookup: Option<SubjectLookup>) -> SubjectCheck {
+        SubjectCheck { topic: topic.to_owned(), contract, lookup, verdicts: [Verdict::NotAsked; 2] }
     }
 
     pub(super) fn check(&mut self, record: &Record<'_>, notes: &mut Vec<Note>) -> Result<(), Objection> {
@@ -61,8 +63,11 @@ impl SubjectCheck {
         let subject = part.subject(&self.topic);
         let asked = subject.clone();
         let answer = ask_briefly(move || lookup(&asked));
+        // Such a contract is made for plain JSON.
+        let checks = self.contract.map(|contract| if part == Part::Key { contract.key } else { contract.value });
         match answer.unwrap_or_else(|| Err("the schema registry has not answered in time".into())) {
             Ok(None) => {}
+            Ok(Some(Format::Json)) if checks.is_some_and(|checks| checks.content && !checks.id) => {}
             Ok(Some(Format::Json)) => notes.push(Note::NoJsonSchema { part, subject }),
             Ok(Some(format @ (Format::Avro | Format::Protobuf))) => return Verdict::Refused(format),
             Err(cause) => {

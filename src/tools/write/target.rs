@@ -5,12 +5,13 @@ use super::retention::{NO_TIMESTAMP, Retention, TimestampCheck};
 use super::sample::{KeyPlaces, sample_keys};
 use super::subjects::SubjectCheck;
 use super::{Note, Objection, OverLimit, Place, Record, SubjectLookup};
-use crate::client::Error;
 use crate::client::admin::Admin;
+use crate::client::{Error, record_bytes_max};
+use crate::config::{Contract, LogConfig};
 use crate::record::{BatchBuilder, Compression, HEADER_BYTES, Partitioner};
 use crate::types::{Offset, TimestampMs};
 use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -53,8 +54,10 @@ pub struct Target {
 struct Topic {
     name: String,
     partitions: usize,
-    /// Empty if the user may not see them.
-    settings: HashMap<String, String>,
+    /// This and the following are unknown if the user may not see the settings.
+    bytes_max: Option<usize>,
+    is_compacted: Option<bool>,
+    settings: BTreeMap<String, String>,
 }
 
 impl Target {
@@ -67,11 +70,33 @@ impl Target {
             Some(source) => Some(Topic::look_up(admin, source).await?),
             None => None,
         };
-        let topic = Topic::look_up(admin, topic).await?;
+        Ok(Target::new(admin, Topic::look_up(admin, topic).await?, source, now, options))
+    }
+
+    /// A topic whose partitions and settings the caller knows, because it is a broker.
+    pub fn known(
+        admin: &Admin,
+        topic: &str,
+        partitions: usize,
+        config: &LogConfig,
+        now: TimestampMs,
+        options: Options,
+    ) -> Target {
+        let topic = Topic {
+            name: topic.to_owned(),
+            partitions,
+            bytes_max: Some(config.message_bytes_max as usize),
+            is_compacted: Some(config.compaction.is_some()),
+            settings: BTreeMap::new(),
+        };
+        Target::new(admin, topic, None, now, options)
+    }
+
+    fn new(admin: &Admin, topic: Topic, source: Option<Topic>, now: TimestampMs, options: Options) -> Target {
         let source_retention = source.as_ref().map_or(Retention::Unknown, Topic::retention);
-        Ok(Target {
+        Target {
             admin: admin.clone(),
-            subjects: SubjectCheck::new(&topic.name, options.subjects.clone()),
+            subjects: SubjectCheck::new(&topic.name, Contract::from_configs(&topic.settings), options.subjects.clone()),
             timestamps: TimestampCheck::new(&topic.name, topic.retention(), source_retention, now),
             topic,
             source,
@@ -79,7 +104,7 @@ impl Target {
             placement: None,
             sampled: KeyPlaces::new(),
             notes: Vec::new(),
-        })
+        }
     }
 
     /// The objection that the name of a topic is enough for. A caller that creates the topic asks this first.
@@ -102,12 +127,17 @@ impl Target {
 
     /// Its `max.message.bytes`, if the user may see that.
     pub fn bytes_max(&self) -> Option<usize> {
-        self.topic.number("max.message.bytes")
+        self.topic.bytes_max
     }
 
     /// Whether its `cleanup.policy` has `compact`; `None` if the user may not see that.
     pub fn is_compacted(&self) -> Option<bool> {
-        self.topic.has_policy("compact")
+        self.topic.is_compacted
+    }
+
+    /// Its contract, if the user may see that.
+    pub fn contract(&self) -> Option<Contract> {
+        Contract::from_configs(&self.topic.settings)
     }
 
     /// Checks a record, and returns its partition. `None` means that any partition with a leader will do.
@@ -195,11 +225,13 @@ impl Target {
             return Err(OverLimit::Timestamp(record.timestamp, setting));
         }
         let Some(bytes_max) = self.bytes_max() else { return Ok(()) };
+        // No codec doubles the size of a record, so most need not be encoded for this.
+        if 2 * (record_bytes_max(record.key, record.value, record.headers) + HEADER_BYTES) <= bytes_max {
+            return Ok(());
+        }
         let mut batch = BatchBuilder::new(Offset::ZERO).compression(codec);
         batch.append_with_raw_headers(TimestampMs(record.timestamp), record.key, record.value, record.headers);
-        // No codec doubles the size of a record, so most need not be compressed for this.
-        let is_near_limit = 2 * (batch.records_bytes() + HEADER_BYTES) > bytes_max;
-        if is_near_limit && batch.build().len() > bytes_max { Err(OverLimit::Size(bytes_max)) } else { Ok(()) }
+        if batch.build().len() > bytes_max { Err(OverLimit::Size(bytes_max)) } else { Ok(()) }
     }
 
     /// The notes that were made since the last call. Cheap enough for each record.
@@ -266,7 +298,8 @@ impl Topic {
         let partitions = admin.router().leaders(&[name]).await?.len();
         let settings = admin.topic_settings(&[name]).await.ok().and_then(|mut found| found.remove(name)?.ok());
         let settings = settings.into_iter().flatten().map(|setting| (setting.name, setting.value)).collect();
-        Ok(Topic { name: name.to_owned(), partitions, settings })
+        let topic = Topic { name: name.to_owned(), partitions, bytes_max: None, is_compacted: None, settings };
+        Ok(Topic { bytes_max: topic.number("max.message.bytes"), is_compacted: topic.has_policy("compact"), ..topic })
     }
 
     fn number<T: FromStr>(&self, setting: &str) -> Option<T> {

@@ -61,4 +61,14 @@ impl Writer {
     pub fn sent(&self) -> u64 {
         self.producer.sent()
     }
+
+    /// See [`Producer::refused_record`].
+    pub fn refused_record(&self) -> Option<u64> {
+        self.producer.refused_record()
+    }
+
+    /// Ends the write.
+    pub fn into_producer(self) -> Producer {
+        self.producer
+    }
 }

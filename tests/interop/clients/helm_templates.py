@@ -194,10 +194,23 @@ def the_service_leads_to_the_registry() -> None:
 
 
 @case
+def the_service_takes_records_over_http_with_logins_or_by_choice() -> None:
+    expect_refusal("ingest.allowAnonymous=true", {"ingest": {"enabled": True}})
+    for more, is_open in [({"allowAnonymous": True}, True), ({}, False)]:
+        objects = render({"ingest": {"enabled": True, **more}, "auth": {"enabled": not is_open}})
+        variables = objects["StatefulSet/klamm"]["spec"]["template"]["spec"]["containers"][0]["env"]
+        assert {"name": "KLAMM_INGEST_LISTEN", "value": ":8082"} in variables
+        assert ({"name": "KLAMM_INGEST_OPEN", "value": "true"} in variables) == is_open
+        assert {"name": "ingest", "port": 8082} in objects["Service/klamm"]["spec"]["ports"]
+        assert {"port": 8082} in objects["NetworkPolicy/klamm"]["spec"]["ingress"][0]["ports"]
+
+
+@case
 def passwords_of_tls_listeners_go_over_http_only_by_choice() -> None:
     secured: Object = {"auth": {"enabled": True}, "tls": {"enabled": True}}
     doors: list[Object] = [
         {"registry": {"enabled": True}},
+        {"ingest": {"enabled": True}},
         {"config": "[admin]\nacls = true"},
         {"extraEnv": [{"name": "KLAMM_ADMIN_USERS", "value": "ada"}]},
     ]

@@ -16,14 +16,17 @@
 {{- /* The nodes would refuse to start, and an upgrade would have stopped the first of them by then. */ -}}
 {{- if and .Values.tls.enabled (not (kindIs "bool" .Values.console.tls)) -}}
   {{- $takesPasswords := regexMatch `(?m)(^|[{,.])[ \t]*(acls[ \t]*=[ \t]*true|users[ \t]*=[ \t]*["'][^"'])` (.Values.config | default "") -}}
-  {{- $hasRegistry := or (.Values.registry).enabled (regexMatch `(?m)^[ \t]*\[?registry[].]` (.Values.config | default "")) -}}
+  {{- $hasListener := or (.Values.registry).enabled (.Values.ingest).enabled (regexMatch `(?m)^[ \t]*\[?(registry|ingest)[].]` (.Values.config | default "")) -}}
   {{- range .Values.extraEnv -}}
     {{- $takesPasswords = or $takesPasswords (has .name (list "KLAMM_ADMIN_USERS" "KLAMM_ADMIN_ACLS")) -}}
-    {{- $hasRegistry = or $hasRegistry (eq .name "KLAMM_REGISTRY_LISTEN") -}}
+    {{- $hasListener = or $hasListener (has .name (list "KLAMM_REGISTRY_LISTEN" "KLAMM_INGEST_LISTEN")) -}}
   {{- end -}}
-  {{- if or $takesPasswords (and $hasRegistry .Values.auth.enabled) -}}
-    {{- fail "clients use TLS, but the registry or the console would take their passwords over plain HTTP: set console.tls=true, which also puts metrics and health checks on HTTPS, or console.tls=false if a proxy or a mesh encrypts the traffic" -}}
+  {{- if or $takesPasswords (and $hasListener .Values.auth.enabled) -}}
+    {{- fail "clients use TLS, but the registry, ingest or the console would take their passwords over plain HTTP: set console.tls=true, which also puts metrics and health checks on HTTPS, or console.tls=false if a proxy or a mesh encrypts the traffic" -}}
   {{- end -}}
+{{- end -}}
+{{- if and (.Values.ingest).enabled (not (or .Values.auth.enabled .Values.ingest.allowAnonymous (contains "ingest.webhook" (.Values.config | default "")))) -}}
+  {{- fail "nobody could write over HTTP: set auth.enabled=true or ingest.allowAnonymous=true, or add a webhook to config" -}}
 {{- end -}}
 {{- if and (or .Values.auth.secretName .Values.auth.acls) (not .Values.auth.enabled) -}}
   {{- fail "auth.secretName and auth.acls need auth.enabled" -}}

@@ -19,6 +19,12 @@
 {{- if .Values.console.write }}
 - { name: KLAMM_ADMIN_WRITE, value: "true" }
 {{- end }}
+{{- if (.Values.ingest).enabled }}
+- { name: KLAMM_INGEST_LISTEN, value: ":8082" }
+{{- end }}
+{{- if (.Values.ingest).allowAnonymous }}
+- { name: KLAMM_INGEST_OPEN, value: "true" }
+{{- end }}
 {{- if (.Values.registry).enabled }}
 - { name: KLAMM_REGISTRY_LISTEN, value: ":8081" }
 {{- end }}

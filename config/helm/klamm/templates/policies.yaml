@@ -20,7 +20,7 @@ spec:
   podSelector:
     matchLabels: { {{ $selector }} }
   ingress:
-    - ports: [{ port: 9092 }, { port: 9644 }{{ if (.Values.registry).enabled }}, { port: 8081 }{{ end }}{{ if .Values.external.enabled }}, { port: 9094 }{{ end }}]
+    - ports: [{ port: 9092 }, { port: 9644 }{{ if (.Values.registry).enabled }}, { port: 8081 }{{ end }}{{ if (.Values.ingest).enabled }}, { port: 8082 }{{ end }}{{ if .Values.external.enabled }}, { port: 9094 }{{ end }}]
     - ports: [{ port: 9093 }{{ if include "klamm.isSecured" . }}, { port: 9091 }{{ end }}]
       from:
         - podSelector:

@@ -9,6 +9,9 @@ spec:
   selector: { {{ $selector }} }
   ports:
     - { name: clients, port: 9092 }
+    {{- if (.Values.ingest).enabled }}
+    - { name: ingest, port: 8082 }
+    {{- end }}
     {{- if (.Values.registry).enabled }}
     - { name: registry, port: 8081 }
     {{- end }}

@@ -75,6 +75,9 @@ spec:
             - { name: clients, containerPort: 9092 }
             - { name: controller, containerPort: 9093 }
             - { name: admin, containerPort: 9644 }
+            {{- if (.Values.ingest).enabled }}
+            - { name: ingest, containerPort: 8082 }
+            {{- end }}
             {{- if (.Values.registry).enabled }}
             - { name: registry, containerPort: 8081 }
             {{- end }}

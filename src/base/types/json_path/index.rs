@@ -145,7 +145,7 @@ impl Builder<'_> {
         Some(self.close(first))
     }
 
-    /// `None` also if the field may be nested too deeply, since the parser has a higher limit.
+    /// `None` also if the field is nested too deeply, since the parser has a higher limit.
     fn skip_field(&mut self) -> Option<()> {
         let start = self.parser.current_index();
         self.parser.next_skip().ok()?;
@@ -153,11 +153,7 @@ impl Builder<'_> {
         if text.len() < 2 * LEVELS_MAX || memchr::memchr2_iter(b'[', b'{', text).nth(LEVELS_MAX - 1).is_none() {
             return Some(());
         }
-        let mut depths = text.iter().scan(0_usize, |depth, byte| {
-            *depth = (*depth + usize::from(b"[{".contains(byte))).saturating_sub(usize::from(b"]}".contains(byte)));
-            Some(*depth)
-        });
-        depths.all(|depth| depth < LEVELS_MAX).then_some(())
+        skip_within_levels(&mut Jiter::new(text).with_allow_inf_nan(), 1)
     }
 
     /// Moves the open children from `first` on into the index.
@@ -166,4 +162,27 @@ impl Builder<'_> {
         self.index.children.extend(self.open_children.drain(first..));
         Span::new(start..self.index.children.len())
     }
+}
+
+/// Skips a value that is at this depth. `None` if it has too many levels.
+fn skip_within_levels(parser: &mut Jiter<'_>, depth: usize) -> Option<()> {
+    match parser.peek().ok()? {
+        Peek::Array | Peek::Object if depth >= LEVELS_MAX => return None,
+        Peek::Array => {
+            let mut next = parser.known_array().ok()?;
+            while next.is_some() {
+                skip_within_levels(parser, depth + 1)?;
+                next = parser.array_step().ok()?;
+            }
+        }
+        Peek::Object => {
+            let mut has_next = parser.known_object().ok()?.is_some();
+            while has_next {
+                skip_within_levels(parser, depth + 1)?;
+                has_next = parser.next_key_bytes().ok()?.is_some();
+            }
+        }
+        scalar => parser.known_skip(scalar).ok()?,
+    }
+    Some(())
 }

@@ -7,7 +7,8 @@ use super::presenter::{Presenter, Shown};
 use super::record::{Detail, Record};
 use crate::tools::filter::{Filter, JsonPath, MissingFields, TooExpensive};
 use crate::tools::scan::{self, Cause, Examined};
-use crate::tools::schema::Part;
+use crate::tools::schema::{Part, Sieve};
+use std::cell::RefCell;
 
 /// The conditions of a search, and the form of its results.
 pub(super) struct Examiner {
@@ -16,7 +17,8 @@ pub(super) struct Examiner {
     /// The fields of values that get columns of their own.
     columns: Vec<JsonPath>,
     detail: Detail,
-    missing_fields: MissingFields,
+    missing_fields: RefCell<MissingFields>,
+    sieve: Option<Sieve>,
 }
 
 impl Examiner {
@@ -29,30 +31,46 @@ impl Examiner {
         let missing_fields = MissingFields::new(if detail == Detail::Preview { &conditions.filters } else { &[] });
         let needs_content = detail != Detail::Stored || conditions.reads(Part::Key) || conditions.reads(Part::Value);
         let presenter = if needs_content { presenter } else { presenter.without_registry() };
-        Examiner { conditions, presenter, columns, detail, missing_fields }
+        Examiner {
+            sieve: Sieve::new(&conditions.filters),
+            conditions,
+            presenter,
+            columns,
+            detail,
+            missing_fields: missing_fields.into(),
+        }
     }
 
-    /// May wait for the schema registry.
-    pub(super) fn examine(&mut self, record: &scan::Record<'_>) -> Examined<Record> {
-        let mut missing_fields = std::mem::take(&mut self.missing_fields);
+    /// May wait for the schema registry. The result is boxed, because a merge of partitions moves it often.
+    pub(super) fn examine(&mut self, record: &scan::Record<'_>) -> Examined<Box<Record>> {
+        if let Some(sieve) = &mut self.sieve
+            && self.presenter.shows_values_whole()
+            && !self.missing_fields.get_mut().needs_records()
+            && sieve.rules_out(self.presenter.usable_registry(), &record.partition.0, record.stored)
+        {
+            return Examined::NoMatch;
+        }
         let examined = self.presenter.present(record.stored, |shown| {
             // A hint about the fields of a value that was not decoded would be a guess.
             if shown.undecoded[Part::Value as usize].is_none() {
-                missing_fields.add_parsed(&shown.searched, shown.json);
+                self.missing_fields.borrow_mut().add_parsed(&shown.searched, shown.json);
             }
             self.examine_shown(record, shown)
         });
-        self.missing_fields = missing_fields;
         examined.unwrap_or_else(|error| Examined::Gap(Cause::TooExpensive(error.to_string())))
     }
 
     /// Why the conditions may not mean what the user wants.
     pub(super) fn hints(&self) -> Vec<String> {
         let spellings = self.conditions.filters.iter().filter_map(Filter::hint).map(str::to_owned);
-        spellings.chain(self.missing_fields.hints()).collect()
+        spellings.chain(self.missing_fields.borrow().hints()).collect()
     }
 
-    fn examine_shown(&self, record: &scan::Record<'_>, shown: &Shown<'_>) -> Result<Examined<Record>, TooExpensive> {
+    fn examine_shown(
+        &self,
+        record: &scan::Record<'_>,
+        shown: &Shown<'_>,
+    ) -> Result<Examined<Box<Record>>, TooExpensive> {
         let is_match = self.conditions.matches(shown)?;
         for part in [Part::Key, Part::Value] {
             if let Some(cause) = &shown.undecoded[part as usize]
@@ -68,9 +86,9 @@ impl Examiner {
         let kept = match self.detail {
             Detail::Whole => kept.with_supplements(shown, &self.presenter),
             Detail::Preview | Detail::Page => kept.with_subjects(shown, &self.presenter.subjects),
-            Detail::Stored => return Ok(Examined::Match(kept)),
+            Detail::Stored => return Ok(Examined::Match(kept.into())),
         };
-        kept.with_columns(shown, &self.columns, self.detail).map(Examined::Match)
+        kept.with_columns(shown, &self.columns, self.detail).map(|kept| Examined::Match(kept.into()))
     }
 
     /// Whether the answer depends on a key or value that was not decoded for this cause.

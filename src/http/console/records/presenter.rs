@@ -104,6 +104,15 @@ impl Presenter {
         Presenter { registry: None, ..self }
     }
 
+    /// Whether viewers see each value as it is stored, or as the registry decodes it.
+    pub(super) fn shows_values_whole(&self) -> bool {
+        !self.has_masks() && !self.is_internal
+    }
+
+    pub(super) fn usable_registry(&self) -> Option<&Registry> {
+        self.registry.as_deref()?.as_ref().ok()
+    }
+
     pub(super) fn has_masks(&self) -> bool {
         !self.masks.is_empty()
     }

@@ -104,9 +104,13 @@ struct Run<'a, O> {
 
 impl<O: Output> Run<'_, O> {
     fn flow(&mut self) -> Flow {
+        self.flow_unless(self.deadline.is_some_and(|at| at <= Instant::now()))
+    }
+
+    fn flow_unless(&mut self, is_late: bool) -> Flow {
         match self.permit.check() {
             Err(error) => Flow::Abort(Cause::AccessWithdrawn(error)),
-            Ok(()) if self.stop.is_cancelled() || self.deadline.is_some_and(|at| at <= Instant::now()) => Flow::Stop,
+            Ok(()) if is_late || self.stop.is_cancelled() => Flow::Stop,
             Ok(()) => Flow::Continue,
         }
     }
@@ -127,19 +131,20 @@ impl<O: Output> Run<'_, O> {
 }
 
 impl<O: Output> Visitor for Run<'_, O> {
-    type Item = Record;
+    type Item = Box<Record>;
     type Error = Halted;
 
-    fn examine(&mut self, record: &scan::Record<'_>) -> Result<Examined<Record>, Halted> {
-        Ok(match self.flow() {
+    fn examine(&mut self, record: &scan::Record<'_>) -> Result<Examined<Box<Record>>, Halted> {
+        // The scan has just looked at the clock.
+        Ok(match self.flow_unless(false) {
             Flow::Continue => block_in_place(|| self.examiner.examine(record)),
             Flow::Stop => Examined::Stop,
             Flow::Abort(cause) => Examined::Gap(cause),
         })
     }
 
-    fn take(&mut self, record: Record) -> Result<(), Halted> {
-        block_in_place(|| self.output.record(record))
+    fn take(&mut self, record: Box<Record>) -> Result<(), Halted> {
+        block_in_place(|| self.output.record(*record))
     }
 
     fn checkpoint(&mut self, progress: Progress, cursor: &Cursor) -> impl Future<Output = Result<Flow, Halted>> {

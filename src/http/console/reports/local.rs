@@ -99,8 +99,9 @@ fn add_topics(report: &mut Report, running: &RunningBroker, query: &Query) {
             written_ms: producer.written_at.0,
         });
         let rates = history.topic_rates(&topic.name);
-        report.topic =
-            TopicDetails { sizes, rates, reach_seconds, clients: Vec::new(), producers: producers.collect() };
+        let breaches = services.broker.iter().flat_map(|broker| broker.recent_breaches(topic.name.as_str())).collect();
+        let producers = producers.collect();
+        report.topic = TopicDetails { sizes, rates, reach_seconds, clients: Vec::new(), producers, breaches };
     }
 }
 

@@ -6,6 +6,7 @@
 
 use crate::client_metrics::ClientReport;
 use crate::history::TopicRates;
+use crate::server::RecentBreach;
 use crate::types::Finding;
 use klamm_services::applications::query::Origin;
 use klamm_services::health::shares::ShareFinding;
@@ -96,6 +97,7 @@ pub(in crate::console) struct TopicDetails {
     /// The busiest first.
     pub clients: Vec<TopicClient>,
     pub producers: Vec<TopicProducer>,
+    pub breaches: Vec<RecentBreach>,
 }
 
 /// A connection that used a topic in the last minute.

@@ -3,7 +3,9 @@
 use super::{find, find_previewed, list, settings};
 use crate::client::admin::LeaderIds;
 use crate::client::topic_name;
-use crate::config::{TOPIC_SETTINGS, check_topic_configs, topic_entries, unknown_name, with_unit, without_unit};
+use crate::config::{
+    Contract, TOPIC_SETTINGS, check_topic_configs, topic_entries, unknown_name, with_unit, without_unit,
+};
 use crate::console::address::{Address, encoded};
 use crate::console::brokers::{self, CHANGE_TIMEOUT};
 use crate::console::forward::CLIENT_ID;
@@ -43,8 +45,9 @@ async fn try_create(submission: &Submission) -> Result<String, HttpError> {
         let (name, value) = line.split_once('=').ok_or("Enter one setting per line, as NAME=VALUE.")?;
         Ok((name.trim().to_owned(), Some(setting_value(name.trim(), value.trim())?)))
     };
-    let configs =
+    let configs: Vec<(String, Option<String>)> =
         lines.map(setting).collect::<Result<_, String>>().map_err(|error| HttpError::invalid("settings", error))?;
+    ask_before_rejecting(submission, &BTreeMap::new(), configs.clone())?;
     let positive = |field, what| match submission.number::<i32>(field, what)? {
         Some(..1) => Err(HttpError::invalid(field, "Enter at least 1, or leave the field empty.")),
         number => Ok(number),
@@ -115,8 +118,30 @@ async fn set(submission: &Submission, topic: &str) -> Result<String, HttpError> 
     {
         submission.ask(&format!("A reset makes {name} {value}. The topic can then lose records that it keeps now."))?;
     }
+    let value = (!submission.fields.has("reset")).then(|| setting_value(name, submission.text("value"))).transpose();
+    ask_before_rejecting(submission, &found.configs, value.map(|value| (name.to_owned(), value)))?;
     setting_form::save(submission, ResourceType::Topic, topic, setting_value).await?;
     Ok(format!("topics/{topic}/settings?saved={name}#{name}", name = encoded(name)))
+}
+
+/// A change without a value is a reset.
+fn ask_before_rejecting(
+    submission: &Submission,
+    before: &BTreeMap<String, String>,
+    changes: impl IntoIterator<Item = (String, Option<String>)>,
+) -> Result<(), HttpError> {
+    let mut after = before.clone();
+    for (name, value) in changes {
+        match value {
+            Some(value) => after.insert(name, value),
+            None => after.remove(&name),
+        };
+    }
+    let contract = Contract::from_configs(&after).filter(|_| Contract::check(&after).is_ok());
+    if contract.is_some_and(|contract| contract.refuses_more_than(Contract::from_configs(before))) {
+        submission.ask(&format!("The topic will refuse records that break its contract. {}", Contract::TRAP))?;
+    }
+    Ok(())
 }
 
 /// The value that a setting would have after a reset, if it lets retention or compaction remove more records than the current one.

@@ -1,6 +1,7 @@
 //! The pages of topics: their list, one topic, its settings, and the forms that change them.
 
 mod changes;
+mod contract;
 mod list;
 mod lookup;
 mod row;

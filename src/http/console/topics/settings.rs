@@ -1,7 +1,7 @@
 //! The effective settings of a topic, edited in place, and the forms that add partitions and delete.
 
 use super::{find, head, previewed_state};
-use crate::config::{Disposition, TOPIC_SETTINGS, topic_entries};
+use crate::config::{Disposition, TOPIC_SETTINGS, all_topic_entries};
 use crate::console::html::form::{Form, hidden};
 use crate::console::html::layout::Head;
 use crate::console::html::table::table;
@@ -40,7 +40,7 @@ pub(super) struct TopicSettings {
 pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicSettings, HttpError> {
     let topic = find(request, name, Operation::DescribeConfigs)?;
     let config = request.services().partitions.config();
-    let entries = topic_entries(&topic.configs, &config);
+    let entries = all_topic_entries(&topic.configs, &config);
     Ok(TopicSettings {
         topic: name.into(),
         partitions: topic.partitions.len(),

@@ -1,5 +1,6 @@
 //! The overview of a topic: its traffic, groups, clients and partitions.
 
+use super::contract::ContractSection;
 use super::row::{TopicRow, rows};
 use super::{find, head};
 use crate::console::groups::{self, GroupRow, Groups};
@@ -30,6 +31,7 @@ pub(super) struct TopicPage {
     /// How far back it reaches, if `max_size` has shortened it.
     reach_seconds: Option<u64>,
     charts: Vec<Chart>,
+    contract: Option<ContractSection>,
     groups: Vec<GroupRow>,
     /// `None` for a viewer who may not describe the cluster.
     clients: Option<Vec<TopicClient>>,
@@ -72,6 +74,7 @@ pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicPage, Http
             chart("Bytes written", Unit::BytesPerSecond, |rates| rates.written_bytes),
             chart("Bytes read by consumers", Unit::BytesPerSecond, |rates| rates.sent_bytes),
         ],
+        contract: ContractSection::build(request, &topic, &reports),
         groups,
         clients: request.may_describe(Resource::Cluster).then(|| clients(&reports)),
         producers: request.may_describe(Resource::Cluster).then(|| producers(&reports)),
@@ -138,6 +141,7 @@ impl Page for TopicPage {
                 }
             }))
             (live("charts", charts(&request.address, "Traffic", &self.charts)))
+            @if let Some(contract) = &self.contract { (live("contract", contract.render(request))) }
             (live("groups", html! {
                 h2 { "Groups" }
                 @if self.groups.is_empty() { p.empty { "No group has committed an offset for this topic." } } @else {

@@ -64,6 +64,7 @@ pub(super) fn decide_broker(
     let (epoch, broker) = (record.broker_epoch, Broker::from(&record));
     share_settings::check_broker(image, &broker)
         .and_then(|()| mirrors::check_broker(image, &broker))
+        .and_then(|()| crate::controller::contracts::check_broker(image, &broker))
         .and_then(|()| tiering::check_broker(image, &broker))
         .map_err(|text| RequestError::new(ErrorCode::UnsupportedVersion, text))?;
     // A broker finds that its volume has lost records only when it opens its logs, and then corrects its registration.

@@ -11,7 +11,7 @@ mod types;
 pub(super) use compare::can_read;
 
 use super::{Budget, Form};
-use klamm_tools::schema::Json;
+use klamm_tools::schema::{Json, address_endings};
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 use std::collections::HashMap;
@@ -37,7 +37,6 @@ const WITH_SCHEMAS: [&str; 15] = [
 ];
 /// The keywords whose value has a schema for each name.
 const WITH_NAMES: [&str; 5] = ["properties", "patternProperties", "dependentSchemas", "definitions", "$defs"];
-const FOLDERS_MAX: usize = 8;
 static ANYTHING: Value = Value::Bool(true);
 
 pub(crate) struct Schema {
@@ -117,7 +116,10 @@ impl Schema {
         }
         named.extend(roots);
         Targets {
-            by_ending: named.iter().flat_map(|(name, node)| endings(name).map(|ending| (ending, *node))).collect(),
+            by_ending: named
+                .iter()
+                .flat_map(|(name, node)| address_endings(name).map(|ending| (ending, *node)))
+                .collect(),
             by_name: named.into_iter().collect(),
             anchors,
         }
@@ -196,7 +198,7 @@ impl<'a> Targets<'a> {
             name => {
                 let exact =
                     [name, address, name.trim_start_matches("./")].into_iter().find_map(|one| self.by_name.get(one));
-                *exact.or_else(|| endings(name).filter_map(|ending| self.by_ending.get(ending)).last())?
+                *exact.or_else(|| address_endings(name).filter_map(|ending| self.by_ending.get(ending)).last())?
             }
         };
         let pointed = document.value.pointer(&percent_decode_str(fragment).decode_utf8_lossy());
@@ -204,12 +206,6 @@ impl<'a> Targets<'a> {
             .map(|value| document.with(value))
             .or_else(|| self.anchors.get(&(&raw const *document.root, fragment)).copied())
     }
-}
-
-/// The name of the file, and then with more and more of its folders.
-fn endings(address: &str) -> impl Iterator<Item = &str> {
-    let path = address.trim_end_matches('/');
-    path.rmatch_indices('/').take(FOLDERS_MAX).map(|(at, _)| &path[at + 1..]).chain([path])
 }
 
 /// The items of a list, or a single value.

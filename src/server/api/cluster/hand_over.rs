@@ -32,6 +32,7 @@ pub(crate) async fn hand_over(context: &NodeContext, quorum: &Quorum, ids: &[u8]
     loop {
         let image = context.image();
         image.check_no_mirrors()?;
+        image.check_no_contracts()?;
         image.check_no_tiering()?;
         let successors: Result<BTreeMap<_, _>, String> =
             ids.iter().map(|id| Ok((*id, successor(context, &image, *id, since)?))).collect();

@@ -15,7 +15,7 @@ use crate::api::names::limit_repeats;
 use crate::api::{Call, NodeContext};
 use crate::config::{
     ConfigEntry, broker_entries, client_metrics_entries, default_broker_entries, group_entries, listener_entries,
-    topic_entries,
+    wanted_topic_entries,
 };
 use crate::context::{NotThisBroker, this_broker};
 use crate::runtime::logging::warn;
@@ -87,7 +87,7 @@ fn describe(
     let configs: Result<Vec<_>, _> = match resource.resource_type {
         BROKER_LOGGER => levels(context, call, resource)
             .map(|levels| levels.into_iter().filter(|(name, _)| is_wanted(name)).map(level).collect()),
-        _ => entries(context, call, resource).map(|entries| {
+        _ => entries(context, call, resource, is_wanted).map(|entries| {
             let entries = entries.into_iter().filter(|entry| is_wanted(&entry.full_name()));
             entries.map(|entry| described(entry, request)).collect()
         }),
@@ -131,17 +131,19 @@ fn level((logger, level): (&'static str, String)) -> DescribeConfigsResourceResu
         .with_documentation(None)
 }
 
+/// May leave out those that are not wanted.
 fn entries(
     context: &NodeContext,
     call: &Call<'_>,
     resource: &DescribeConfigsResource,
+    is_wanted: impl Fn(&str) -> bool,
 ) -> Result<Vec<ConfigEntry>, (ErrorCode, String)> {
     let name = resource.resource_name.as_str();
     let allowed = |resource| call.authorize(Operation::DescribeConfigs, resource).is_ok();
     match resource.resource_type {
         TOPIC if !allowed(Resource::Topic(name)) => Err(coded(ErrorCode::TopicAuthorizationFailed)),
         TOPIC => match context.image().topic(name) {
-            Some(topic) => Ok(topic_entries(&topic.configs, &context.settings())),
+            Some(topic) => Ok(wanted_topic_entries(&topic.configs, &context.settings(), is_wanted)),
             None => match TopicName::new(name) {
                 // Kafka's message is empty.
                 Ok(_) => Err((ErrorCode::UnknownTopicOrPartition, String::new())),

@@ -1,15 +1,15 @@
 //! Avro's binary encoding to JSON.
 //!
-//! Invariant: nothing is allocated for an announced length. Every item adds to the JSON, whose limit therefore ends every loop.
+//! Invariant: every item adds to the JSON, whose limit therefore ends every loop.
 
+use super::check::Walk;
 use super::encode::Trials;
 use super::logical::{Decimal, TimeUnit};
-use super::schema::{Body, Named, Primitive, Schema, Type};
+use super::reader::{Fault, Reader};
+use super::schema::{Body, Field, Primitive, Schema, Type};
 use crate::schema::json::{DEPTH_MAX, JsonText, too_deep};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-
-const TRUNCATED: &str = "it ends too early";
 
 /// A decoded record.
 pub struct Content {
@@ -30,6 +30,25 @@ pub fn decode(schema: &Schema, data: &[u8]) -> Result<Content, String> {
     Ok(Content { json: decoder.out.finish()?, bare_json })
 }
 
+/// The JSON of a record with only these fields, and without the names of branches. `None` if the data is no valid record.
+pub fn decode_fields(schema: &Schema, data: &[u8], names: &[String]) -> Option<String> {
+    let Type::Named(index) = schema.root else { return None };
+    let Body::Record(fields) = &schema.named[index].body else { return None };
+    let mut decoder = Decoder::new(schema, data, Branches::Bare);
+    let mut walk = Walk::new(schema, data);
+    let mut separator = "";
+    decoder.out.raw("{").ok()?;
+    for field in fields {
+        if names.contains(&field.name) {
+            decoder.field(std::mem::replace(&mut separator, ","), field, 1).ok()?;
+        } else {
+            walk.value(&mut decoder.reader, &field.kind, 1).ok()?;
+        }
+    }
+    decoder.reader.finish().ok()?;
+    decoder.out.raw("}").and_then(|()| decoder.out.finish()).ok()
+}
+
 /// How the branches of unions are written.
 #[derive(PartialEq, Eq)]
 enum Branches {
@@ -39,7 +58,7 @@ enum Branches {
 
 struct Decoder<'a> {
     schema: &'a Schema,
-    rest: &'a [u8],
+    reader: Reader<'a>,
     out: JsonText,
     branches: Branches,
     has_named_branch: bool,
@@ -50,7 +69,7 @@ impl<'a> Decoder<'a> {
     fn new(schema: &'a Schema, data: &'a [u8], branches: Branches) -> Decoder<'a> {
         Decoder {
             schema,
-            rest: data,
+            reader: Reader(data),
             out: JsonText::for_data(data),
             branches,
             has_named_branch: false,
@@ -62,14 +81,11 @@ impl<'a> Decoder<'a> {
         let schema = self.schema;
         if let Type::Primitive(Primitive::Bytes(decimal), _) = schema.root {
             // Confluent's serializers write a schema of only bytes without their length.
-            self.bytes(self.rest.len(), decimal)?;
+            self.bytes(self.reader.0.len(), decimal)?;
         } else {
             self.value(&schema.root, 0)?;
         }
-        match self.rest.len() {
-            0 => Ok(()),
-            left => Err(format!("{left} bytes are left after the last field")),
-        }
+        self.reader.finish().map_err(describe)
     }
 
     fn value(&mut self, kind: &Type, depth: usize) -> Result<(), String> {
@@ -92,28 +108,25 @@ impl<'a> Decoder<'a> {
     fn primitive(&mut self, kind: Primitive) -> Result<(), String> {
         match kind {
             Primitive::Null => self.out.raw("null"),
-            Primitive::Boolean => match self.array()? {
-                [0] => self.out.raw("false"),
-                [1] => self.out.raw("true"),
-                [other] => Err(format!("{other} is not a boolean")),
-            },
+            Primitive::Boolean => self.out.value(&self.reader.boolean().map_err(describe)?),
             Primitive::Int(unit) | Primitive::Long(unit) => self.number(unit),
-            Primitive::Float => match f32::from_le_bytes(self.array()?) {
+            Primitive::Float => match f32::from_le_bytes(self.reader.array().map_err(describe)?) {
                 number if number.is_finite() => self.out.value(&number),
                 number => self.out.value(name_of_special(number.into())),
             },
-            Primitive::Double => match f64::from_le_bytes(self.array()?) {
+            Primitive::Double => match f64::from_le_bytes(self.reader.array().map_err(describe)?) {
                 number if number.is_finite() => self.out.value(&number),
                 number => self.out.value(name_of_special(number)),
             },
-            Primitive::Bytes(decimal) => self.index().and_then(|length| self.bytes(length, decimal)),
+            Primitive::Bytes(decimal) => {
+                self.reader.index().map_err(describe).and_then(|length| self.bytes(length, decimal))
+            }
             Primitive::String => self.string(),
         }
     }
 
     fn union(&mut self, branches: &[Type], depth: usize) -> Result<(), String> {
-        let index = self.index()?;
-        let branch = branches.get(index).ok_or_else(|| format!("a union has no branch {index}"))?;
+        let (index, branch) = self.reader.choice(branches).map_err(describe)?;
         let start = self.out.bytes().len();
         self.value(branch, depth)?;
         if self.branches == Branches::Bare
@@ -126,24 +139,24 @@ impl<'a> Decoder<'a> {
     }
 
     fn named(&mut self, index: usize, depth: usize) -> Result<(), String> {
-        let Named { name, body, .. } = &self.schema.named[index];
-        match body {
+        match &self.schema.named[index].body {
             Body::Record(fields) => {
                 self.out.raw("{")?;
                 for (at, field) in fields.iter().enumerate() {
-                    self.out.raw(if at == 0 { "" } else { "," })?;
-                    self.out.value(&field.name)?;
-                    self.out.raw(":")?;
-                    self.value(&field.kind, depth + 1)?;
+                    self.field(if at == 0 { "" } else { "," }, field, depth + 1)?;
                 }
                 self.out.raw("}")
             }
-            Body::Enum(symbols) => {
-                let index = self.index()?;
-                self.out.value(symbols.get(index).ok_or_else(|| format!("{name} has no symbol {index}"))?)
-            }
+            Body::Enum(symbols) => self.out.value(self.reader.choice(symbols).map_err(describe)?.1),
             Body::Fixed(size, decimal) => self.bytes(*size, *decimal),
         }
+    }
+
+    fn field(&mut self, separator: &str, field: &Field, depth: usize) -> Result<(), String> {
+        self.out.raw(separator)?;
+        self.out.value(&field.name)?;
+        self.out.raw(":")?;
+        self.value(&field.kind, depth)
     }
 
     /// An array or a map: blocks of items up to an empty one.
@@ -154,24 +167,17 @@ impl<'a> Decoder<'a> {
     ) -> Result<(), String> {
         self.out.raw(open)?;
         let mut separator = "";
-        loop {
-            let count = self.long()?;
-            if count == 0 {
-                return self.out.raw(close);
-            }
-            if count < 0 {
-                // The size of the block in bytes.
-                self.long()?;
-            }
-            for _ in 0..count.unsigned_abs() {
+        while let count @ 1.. = self.reader.block().map_err(describe)? {
+            for _ in 0..count {
                 self.out.raw(std::mem::replace(&mut separator, ","))?;
                 item(self)?;
             }
         }
+        self.out.raw(close)
     }
 
     fn number(&mut self, unit: Option<TimeUnit>) -> Result<(), String> {
-        let number = self.long()?;
+        let number = self.reader.long().map_err(describe)?;
         match unit.and_then(|unit| unit.format(number)) {
             Some(time) => self.out.value(&time),
             None => self.out.value(&number),
@@ -179,43 +185,21 @@ impl<'a> Decoder<'a> {
     }
 
     fn string(&mut self) -> Result<(), String> {
-        let length = self.index()?;
-        let text = std::str::from_utf8(self.take(length)?).map_err(|_| "a string is not UTF-8")?;
-        self.out.value(text)
+        self.out.value(self.reader.string().map_err(describe)?)
     }
 
     fn bytes(&mut self, length: usize, decimal: Option<Decimal>) -> Result<(), String> {
-        let bytes = self.take(length)?;
+        let bytes = self.reader.take(length).map_err(describe)?;
         match decimal.and_then(|decimal| decimal.format(bytes)) {
             Some(number) => self.out.raw(&number),
             None => self.out.value(&BASE64_STANDARD.encode(bytes)),
         }
     }
+}
 
-    /// A length, or the index of a branch or symbol.
-    fn index(&mut self) -> Result<usize, String> {
-        usize::try_from(self.long()?).map_err(|_| "a length or index is negative".into())
-    }
-
-    fn long(&mut self) -> Result<i64, String> {
-        let mut zigzag = 0u64;
-        for shift in (0..64).step_by(7) {
-            let [byte] = self.array()?;
-            zigzag |= u64::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                return Ok((zigzag >> 1) as i64 ^ -((zigzag & 1) as i64));
-            }
-        }
-        Err("a number is longer than ten bytes".into())
-    }
-
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], String> {
-        self.take(N)?.try_into().map_err(|_| TRUNCATED.into())
-    }
-
-    fn take(&mut self, length: usize) -> Result<&'a [u8], String> {
-        self.rest.split_off(..length).ok_or_else(|| TRUNCATED.into())
-    }
+#[cold]
+fn describe(fault: Fault) -> String {
+    format!("it {fault}")
 }
 
 fn name_of_special(number: f64) -> &'static str {

@@ -233,6 +233,11 @@ impl Encoder<'_> {
         if self.steps > STEPS_MAX {
             return Err(Mismatch::new("it has too many fields".into()));
         }
+        if object.iter().map(|(key, _)| key).eq(fields.iter().map(|field| &field.name)) {
+            return fields.iter().zip(object).try_for_each(|(Field { name, kind, .. }, (_, value))| {
+                self.nested(kind, value).map_err(|error| error.under(format_args!(".{name}")))
+            });
+        }
         if let Some((unknown, _)) = object.iter().find(|(key, _)| fields.iter().all(|field| field.name != *key)) {
             if self.is_trial {
                 return Err(Mismatch::new(String::new()));

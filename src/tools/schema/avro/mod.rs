@@ -10,14 +10,17 @@
 //!
 //! The `apache-avro` crate is not used because its limits for untrusted data are global to the process, and Klamm is also a library.
 
+mod check;
 mod comments;
 pub(super) mod decode;
 pub(super) mod encode;
 mod logical;
 mod parse;
+mod reader;
 mod schema;
 
+pub(super) use check::check;
 pub use comments::without_comments;
-pub(super) use decode::decode;
+pub(super) use decode::{decode, decode_fields};
 pub(super) use encode::encode;
 pub use schema::{Attributes, Body, Field, Named, Primitive, Schema, Type, attribute, full_name, split_name};

@@ -189,7 +189,7 @@ fn protobuf_input_needs_its_required_fields() {
     let encode = |json| codec.encode(json, &Supplement::default());
     assert_eq!(encode(r#"{"a":0}"#).unwrap(), b"\0\x08\0");
     for json in ["{}", r#"{"a":1,"b":[{}]}"#] {
-        assert!(encode(json).unwrap_err().to_string().contains("M.a is missing"), "{json}");
+        assert!(encode(json).unwrap_err().to_string().contains("lacks the required field a"), "{json}");
     }
 }
 

@@ -6,12 +6,14 @@
 
 use super::recompression::Allowance;
 use crate::api::Services;
+use crate::contracts::Knowledge;
 use crate::coordinator::transaction::TransactionError;
 use crate::partition::TransactionRole;
 use crate::runtime::{BlockingPermit, DiskCondition};
 use crate::types::TopicPartition;
 use std::collections::HashMap;
 use std::pin::Pin;
+use tokio::time::Instant;
 
 /// The response of the transaction coordinator for each partition in which a request begins a transaction.
 pub(super) type VerifiedPartitions = HashMap<TopicPartition, Result<TransactionRole, TransactionError>>;
@@ -22,6 +24,10 @@ pub enum Blocked {
     SlowDisk,
     /// No permit is free to recompress on a blocking thread.
     Recompression,
+    /// The checks of a contract have been slow, and need its permit.
+    SlowContract,
+    /// A record breaks its contract, unless `_schemas` has a newer schema. With the deadline for that topic.
+    Contract(Instant),
     /// The transaction coordinator has not responded yet.
     Transaction(Pin<Box<dyn Future<Output = VerifiedPartitions> + Send>>),
 }
@@ -30,7 +36,14 @@ pub enum Blocked {
 #[derive(Default)]
 pub struct Clearance<'s> {
     pub(super) permit: Option<(BlockingPermit<'s>, Allowance)>,
+    pub(super) waited: Waited,
+}
+
+/// The results of its waits.
+#[derive(Default)]
+pub(super) struct Waited {
     pub(super) verified: Option<VerifiedPartitions>,
+    pub(super) knowledge: Option<Knowledge>,
 }
 
 impl Blocked {
@@ -49,7 +62,13 @@ impl Blocked {
             Blocked::Recompression => {
                 clearance.permit = Some((services.recompression.take().await, Allowance::BlockingThread));
             }
-            Blocked::Transaction(verification) => clearance.verified = Some(verification.await),
+            Blocked::SlowContract => {
+                clearance.permit = Some((services.contracts.slow_checks.take().await, Allowance::SlowContract));
+            }
+            Blocked::Contract(deadline) => {
+                clearance.waited.knowledge = Some(services.contracts.refresh(*deadline).await)
+            }
+            Blocked::Transaction(verification) => clearance.waited.verified = Some(verification.await),
         }
     }
 }

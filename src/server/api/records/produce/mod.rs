@@ -22,12 +22,14 @@
 //! * a request that begins a transaction waits until the coordinator has verified its partitions (`transaction.rs`);
 //! * batches that the topic's `compression.type` converts to another codec are recompressed on a blocking thread, unless they are
 //!   small (`recompression.rs`);
+//! * so are those of a topic with a contract, and a bad record waits for `_schemas` before it is refused (`contract.rs`);
 //! * while the disk is slow, appends run on blocking threads (`append_speed.rs`).
 //!
 //! Source: `KafkaApis.handleProduceRequest`, `ReplicaManager.appendRecords`.
 
 mod append;
 mod blocked;
+mod contract;
 mod delayed;
 mod recompression;
 mod run;
@@ -40,7 +42,7 @@ use crate::quota::QuotaKind;
 use crate::wire::produce::{self, Head};
 use crate::wire::{ApiKey, ErrorCode};
 use append::CheckedBatch;
-use blocked::VerifiedPartitions;
+use blocked::Waited;
 use delayed::Wait;
 use recompression::Allowance;
 use run::{CheckedRequest, Run};
@@ -86,24 +88,24 @@ pub fn handle(
     out: &mut Vec<u8>,
     waiting: &mut VecDeque<DelayedProduce>,
 ) -> Result<Handled, RequestError> {
-    let Clearance { permit, verified } = clearance;
+    let Clearance { permit, waited } = clearance;
     let disk = services.partitions.disk();
     // While the disk is stuck, partitions refuse records without touching it.
     let is_slow = (services.append_speed.is_slow() || disk.has_late_writes()) && !disk.is_stuck();
     if permit.is_none() && !is_slow {
-        return handle_run(services, frames, verified, Allowance::WORKER, out, waiting);
+        return handle_run(services, frames, waited, Allowance::WORKER, out, waiting);
     }
     let permit = permit.take().or_else(|| Some((services.append_speed.permits().try_take()?, Allowance::WORKER)));
     let Some((permit, allowance)) = permit else {
         return Ok(Handled { blocked: Some(Blocked::SlowDisk), ..Handled::default() });
     };
-    permit.run_blocking(|| handle_run(services, frames, verified, allowance, out, waiting))
+    permit.run_blocking(|| handle_run(services, frames, waited, allowance, out, waiting))
 }
 
 fn handle_run(
     services: &Services,
     frames: &[(Call<'_>, &[u8])],
-    verified: &mut Option<VerifiedPartitions>,
+    waited: &mut Waited,
     allowance: Allowance,
     out: &mut Vec<u8>,
     waiting: &mut VecDeque<DelayedProduce>,
@@ -112,7 +114,7 @@ fn handle_run(
     let since = is_limited(services, first, QuotaKind::Produce).then(std::time::Instant::now);
     let hosted = services.partitions.hosted();
     let (mut partitions, mut requests) = (Vec::with_capacity(frames.len()), Vec::with_capacity(frames.len()));
-    let mut run = Run::new(services, frames, &hosted, allowance, verified);
+    let mut run = Run::new(services, frames, &hosted, allowance, waited);
     let checked = run.check_all(frames, &mut partitions, &mut requests);
     run.append(&mut partitions);
     // A request that counts against a quota is alone in its run.
@@ -144,7 +146,12 @@ fn handle_run(
         let pause = pause.filter(|_| at == last).unwrap_or_default();
         respond(request, &leaders, pause, partitions, batches, out, waiting);
     }
-    checked.map(|()| Handled { count: requests.len(), pause, blocked: run.blocked })
+    let (count, blocked) = (requests.len(), run.blocked.take());
+    drop(run);
+    if count > 0 {
+        waited.knowledge = None;
+    }
+    checked.map(|()| Handled { count, pause, blocked })
 }
 
 fn used(request: &CheckedRequest<'_>) -> Used {

@@ -1,4 +1,4 @@
-//! Where produced batches are recompressed, and how many at a time.
+//! Where produced batches are recompressed or checked against a contract, and how many at a time.
 //!
 //! Invariants:
 //! * a worker thread recompresses only uncompressed batches, 16 KiB for each run of requests, so that other connections wait for a
@@ -20,6 +20,8 @@ pub(super) enum Allowance {
     Worker { left_bytes: usize },
     /// On a blocking thread, any batch.
     BlockingThread,
+    /// The same, also for a contract whose checks have been slow.
+    SlowContract,
 }
 
 impl Allowance {
@@ -30,7 +32,7 @@ impl Allowance {
     /// batch, which may have any size once it is decompressed.
     pub(super) fn take(&mut self, plain_bytes: Option<usize>) -> bool {
         match (self, plain_bytes) {
-            (Allowance::BlockingThread, _) => true,
+            (Allowance::BlockingThread | Allowance::SlowContract, _) => true,
             (Allowance::Worker { left_bytes }, Some(bytes)) if bytes <= *left_bytes => {
                 *left_bytes -= bytes;
                 true

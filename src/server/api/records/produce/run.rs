@@ -9,15 +9,16 @@
 
 use super::VERSION_ZSTD;
 use super::append::{CheckedBatch, append, count_rejected};
-use super::blocked::{Blocked, VerifiedPartitions};
+use super::blocked::{Blocked, VerifiedPartitions, Waited};
 use super::recompression::Allowance;
 use crate::api::errors::{invalid_batch, lookup_error};
 use crate::api::records::leaders::find_topic;
 use crate::api::{Call, RequestError, Services};
 use crate::config::{CompressedBatches, LogConfig};
+use crate::contracts::{Knowledge, Suspect};
 use crate::coordinator::transaction::TransactionError;
 use crate::partition::{Acks, HostedTopic, HostedTopics, LeaderBatch, Partition, TransactionRole};
-use crate::record::{self, BatchInfo, Compression, InvalidBatch, Rules, Strictness};
+use crate::record::{self, BatchInfo, Compression, InvalidBatch, RecordObserver, Rules, Strictness};
 use crate::refusals::Cause;
 use crate::runtime::logging::debug;
 use crate::security::{Operation, Resource};
@@ -54,9 +55,9 @@ pub(super) struct Run<'a> {
     /// The request that is being checked.
     pub(super) call: &'a Call<'a>,
     pub(super) transactional_id: Option<&'a str>,
-    hosted: &'a HostedTopics,
+    pub(super) hosted: &'a HostedTopics,
     pub(super) now: TimestampMs,
-    allowance: Allowance,
+    pub(super) allowance: Allowance,
     /// The topic of the last batch. Batches of one topic are usually adjacent.
     topic: Option<(TopicRef<'a>, Result<&'a HostedTopic, ErrorCode>)>,
     /// The partition of the last batch, if it belongs to that topic.
@@ -64,7 +65,13 @@ pub(super) struct Run<'a> {
     /// The batches that passed the checks.
     pub(super) batches: Vec<CheckedBatch<'a>>,
     /// How many of them, from the front, are appended.
-    appended: usize,
+    pub(super) appended: usize,
+    /// How many of them belong to the requests before the current one.
+    earlier_batches: usize,
+    /// Those that have not passed a contract with `report`, each with its position.
+    pub(super) suspects: Vec<(usize, Suspect)>,
+    /// What the current request has got from a wait for `_schemas`.
+    pub(super) knowledge: Option<Knowledge>,
     /// The size of copies held by batches that are not appended yet: recompressed or corrected ones.
     copied_bytes: usize,
     /// The number of invalid records that were found.
@@ -106,8 +113,7 @@ pub(super) enum Stopped {
 pub(super) enum Unfit {
     /// The response, and the cause if a retry cannot succeed.
     Rejected(PartitionResponse, Option<Cause>),
-    /// Recompressing it would take too long on a worker thread.
-    TooLargeForWorker,
+    Stopped(Stopped),
 }
 
 impl Unfit {
@@ -123,7 +129,7 @@ impl<'a> Run<'a> {
         frames: &'a [(Call<'a>, &'a [u8])],
         hosted: &'a HostedTopics,
         allowance: Allowance,
-        verified: &'a mut Option<VerifiedPartitions>,
+        Waited { verified, knowledge }: &'a mut Waited,
     ) -> Run<'a> {
         Run {
             services,
@@ -136,6 +142,9 @@ impl<'a> Run<'a> {
             target: None,
             batches: Vec::with_capacity(frames.len()),
             appended: 0,
+            earlier_batches: 0,
+            suspects: Vec::new(),
+            knowledge: *knowledge,
             copied_bytes: 0,
             record_errors: 0,
             verified,
@@ -160,6 +169,7 @@ impl<'a> Run<'a> {
             let produce::Request { transactional_id, acks, timeout_ms } =
                 produce::Request::parse(call.version, body, partitions)?;
             (self.call, self.transactional_id) = (call, transactional_id);
+            self.earlier_batches = batches_from;
             let mut progress = match transactional_id {
                 Some(id) => self.verify_transaction(id, partitions, partitions_from),
                 None => CheckOutcome::Done,
@@ -181,6 +191,7 @@ impl<'a> Run<'a> {
             if transactional_id.is_some() {
                 *self.verified = None;
             }
+            self.knowledge = None;
         }
         Ok(())
     }
@@ -205,6 +216,7 @@ impl<'a> Run<'a> {
         };
         let request = requests.pop().expect("the request was just added");
         self.batches.truncate(request.batches.start);
+        self.suspects.retain(|(position, _)| *position < request.batches.start);
         self.blocked = Some(blocked);
         Ok(())
     }
@@ -218,12 +230,16 @@ impl<'a> Run<'a> {
         requests: &mut Vec<CheckedRequest<'a>>,
     ) -> Result<(), RequestError> {
         // The batches that are already checked need not wait for the recompression of the others.
-        self.append(partitions);
+        let end = if self.may_wait_for_contract(&partitions[at..]) { self.earlier_batches } else { self.batches.len() };
+        self.append_up_to(end, partitions);
         self.allowance = Allowance::BlockingThread;
         let request = requests.last_mut().expect("the request was just added");
-        self.check_request(request.acks, partitions, at);
+        if let CheckOutcome::Stopped(reason) = self.check_request(request.acks, partitions, at) {
+            return self.leave_worker(reason, frames, partitions, requests);
+        }
         request.batches.end = self.batches.len();
         *self.verified = None;
+        self.knowledge = None;
         let checked = self.check_all(frames, partitions, requests);
         self.append(partitions);
         checked
@@ -237,10 +253,14 @@ impl<'a> Run<'a> {
             match self.check(acks, at, &partitions[at]) {
                 Ok(()) => {}
                 Err(Unfit::Rejected(answer, cause)) => self.reject(&mut partitions[at], answer, cause),
-                Err(Unfit::TooLargeForWorker) => return CheckOutcome::Stopped(Stopped::TooLargeForWorker { at }),
+                Err(Unfit::Stopped(reason)) => return CheckOutcome::Stopped(reason),
             }
             // A worker thread recompresses far less than this.
-            if self.copied_bytes > RECOMPRESSED_BYTES_MAX && self.allowance == Allowance::BlockingThread {
+            if self.copied_bytes > RECOMPRESSED_BYTES_MAX && !matches!(self.allowance, Allowance::Worker { .. }) {
+                let can_wait = self.knowledge.is_none() && !self.is_appended_in_part();
+                if can_wait && self.may_wait_for_contract(&partitions[at + 1..]) {
+                    return CheckOutcome::Stopped(self.wait_for_schemas());
+                }
                 self.append(partitions);
             }
         }
@@ -295,6 +315,22 @@ impl<'a> Run<'a> {
         let Some(bytes) = data.records else {
             return Err(Unfit::rejected(ErrorCode::InvalidRecord, Some("The record set is null.".into())));
         };
+        if let Some(contract) = config.contract {
+            return self.check_with_contract((at, acks), bytes, contract);
+        }
+        let (bytes, info) = self.validate(at, bytes, None)?;
+        self.queue(at, acks, bytes, &info)
+    }
+
+    /// Validates a batch for the target, and returns it as it is to be stored.
+    #[inline(always)]
+    pub(super) fn validate(
+        &mut self,
+        at: usize,
+        bytes: &'a [u8],
+        observer: Option<&dyn RecordObserver>,
+    ) -> Result<(Cow<'a, [u8]>, BatchInfo), Unfit> {
+        let Some(Target { partition, config, .. }) = &self.target else { unreachable!("the partition was found") };
         let mut rules = Rules {
             message_bytes_max: config.message_bytes_max,
             record_bytes_max: config.record_bytes_max,
@@ -304,16 +340,17 @@ impl<'a> Run<'a> {
             now: self.now,
             strictness: Strictness::Full,
             compacted: config.compaction.map(|_| partition.topic_partition()),
+            observer,
         };
         match config.compression {
             Some(codec) if record::must_recompress(bytes, codec) => {
                 check_codec(self.call.version, &BatchInfo::parse_header(bytes).expect("the batch has a codec"))?;
                 let plain_bytes = (record::batch_codec(bytes) == Some(Compression::None)).then_some(bytes.len());
                 if !self.allowance.take(plain_bytes) {
-                    return Err(Unfit::TooLargeForWorker);
+                    return Err(Unfit::Stopped(Stopped::TooLargeForWorker { at }));
                 }
                 let (bytes, info) = record::recompress(bytes, &rules, codec).map_err(|e| invalid(&e))?;
-                self.queue(at, acks, bytes.into(), &info)
+                Ok((bytes.into(), info))
             }
             Some(_) | None => {
                 let sampler = &self.call.client.sampler;
@@ -327,7 +364,7 @@ impl<'a> Run<'a> {
                         if let Cow::Owned(_) = bytes {
                             sampler.record_fault();
                         }
-                        self.queue(at, acks, bytes, info)
+                        Ok((bytes, *info))
                     }
                     Err(e) => {
                         sampler.record_rejection(e);
@@ -338,9 +375,19 @@ impl<'a> Run<'a> {
         }
     }
 
+    /// The partition of the batch that is being checked.
+    pub(super) fn target_partition(&self) -> &'a Arc<Partition> {
+        self.target.as_ref().expect("the partition was found").partition
+    }
+
+    /// Whether batches of the current request are appended, so that it can no longer wait.
+    pub(super) fn is_appended_in_part(&self) -> bool {
+        self.appended > self.earlier_batches
+    }
+
     /// Queues a checked batch for appending.
     #[inline(always)]
-    fn queue(&mut self, at: usize, acks: Acks, bytes: Cow<'a, [u8]>, info: &BatchInfo) -> Result<(), Unfit> {
+    pub(super) fn queue(&mut self, at: usize, acks: Acks, bytes: Cow<'a, [u8]>, info: &BatchInfo) -> Result<(), Unfit> {
         let Some(Target { partition, config, .. }) = &self.target else { unreachable!("the partition was found") };
         check_size(info, partition, config)?;
         let mut batch = LeaderBatch::new(bytes, *info);
@@ -382,17 +429,24 @@ impl<'a> Run<'a> {
     /// Appends the checked batches, and fills in the response of their partitions.
     #[inline(always)]
     pub(super) fn append(&mut self, partitions: &mut [produce::Partition<'a>]) {
-        if !self.has_pending_batches() {
+        self.append_up_to(self.batches.len(), partitions);
+    }
+
+    #[inline(always)]
+    fn append_up_to(&mut self, end: usize, partitions: &mut [produce::Partition<'a>]) {
+        if self.appended >= end {
             return;
         }
         let since = Instant::now();
-        let batches = &mut self.batches[self.appended..];
-        append(batches, partitions, self.now);
+        let appended = std::mem::replace(&mut self.appended, end)..end;
+        append(&mut self.batches[appended.clone()], partitions, self.now);
         self.services.append_speed.record(since, Instant::now());
-        if self.copied_bytes > 0 {
-            batches.iter_mut().for_each(|checked| checked.batch.bytes = Cow::Borrowed(&[]));
+        if !self.suspects.is_empty() {
+            self.report_suspects();
         }
-        (self.appended, self.copied_bytes) = (self.batches.len(), 0);
+        if std::mem::take(&mut self.copied_bytes) > 0 {
+            self.batches[appended].iter_mut().for_each(|checked| checked.batch.bytes = Cow::Borrowed(&[]));
+        }
     }
 }
 
