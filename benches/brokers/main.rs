@@ -47,6 +47,7 @@ mod tail;
 mod tier;
 mod tools;
 mod transactions;
+mod volume;
 mod wire;
 
 use clap::Parser;
@@ -129,7 +130,7 @@ fn main() -> Result<()> {
     let is_chosen = |row: &&Row| is_named(row) && !arguments.skipped.iter().any(|part| row.key.contains(part));
     let chosen: Vec<&Row> = rows::all().filter(is_chosen).collect();
     let synced: Vec<&Row> =
-        [synced::ROWS, slow_disk::ROWS, tail::ROWS].into_iter().flatten().filter(is_chosen).collect();
+        [synced::ROWS, slow_disk::ROWS, volume::ROWS, tail::ROWS].into_iter().flatten().filter(is_chosen).collect();
     let replicated: Vec<&Row> = cluster::rows().filter(is_chosen).collect();
     let mirrored: Vec<&Row> = cluster::mirror::ROWS.iter().filter(is_chosen).collect();
     let tiered: Vec<&Row> = tier::ROWS.iter().filter(is_chosen).collect();

@@ -11,10 +11,10 @@ use crate::produce::{self, Load};
 use crate::recipes::{KAFKA, UNSYNCED};
 use crate::report::Better::{Higher, Lower};
 use crate::report::Bound::{Ratio, Value};
-use crate::report::Compared::Median;
+use crate::report::Compared::{Best, Median};
 use crate::report::Figure;
 use crate::rows::{Bench, Row, figure, row};
-use crate::tools::{produce_with_defaults, with_tools};
+use crate::tools::{RECORDS, produce_with_defaults, with_tools};
 use crate::transactions;
 use crate::wire::{BATCH_1M, RECORD_100B};
 use std::time::Duration;
@@ -27,13 +27,18 @@ pub const ROWS: &[Row] = &[
         "synced-perf-1-100b",
         "kafka-producer-perf-test with its defaults, 1 partition, 100 bytes",
         TOOL,
-        |b, p| produce_with_defaults(b, p, 1, 100),
+        |b, p| produce_with_defaults(b, p, 1, 100, RECORDS),
     ),
-    with_tools("synced-perf-1-1k", "the same, 1,000 bytes", TOOL, |b, p| produce_with_defaults(b, p, 1, 1000)),
+    with_tools("synced-perf-1-1k", "the same, 1,000 bytes", TOOL, |b, p| produce_with_defaults(b, p, 1, 1000, RECORDS)),
     with_tools("synced-perf-12-100b", "the same, 12 partitions, 100 bytes", TOOL, |b, p| {
-        produce_with_defaults(b, p, 12, 100)
+        produce_with_defaults(b, p, 12, 100, RECORDS)
     }),
-    with_tools("synced-perf-12-1k", "the same, 1,000 bytes", TOOL, |b, p| produce_with_defaults(b, p, 12, 1000)),
+    with_tools("synced-perf-12-1k", "the same, 1,000 bytes", TOOL, |b, p| {
+        produce_with_defaults(b, p, 12, 1000, RECORDS)
+    }),
+    with_tools("synced-perf-long", "the same, 1 partition, five times as many records of 100 bytes", TOOL, |b, p| {
+        produce_with_defaults(b, p, 1, 100, 5 * RECORDS)
+    }),
     row("synced-small-16", "80 batches of 200 bytes in flight, 16 partitions", SMALL, |b, p| small(b, p, 16)),
     row("synced-small-256", "the same, 256 partitions", SMALL, |b, p| small(b, p, 256)),
     row("synced-small-4096", "the same, 4,096 partitions", SMALL, |b, p| small(b, p, 4096)),
@@ -42,7 +47,10 @@ pub const ROWS: &[Row] = &[
     row("synced-transactions", "transactions of 16 producers", TRANSACTIONS, transaction_rates),
 ];
 
-const TOOL: &[Figure] = &[figure("records", "per s", Higher, Median, &[Ratio(KAFKA, 1.0)])];
+const TOOL: &[Figure] = &[
+    figure("records", "per s", Higher, Best, &[Ratio(KAFKA, 1.0), Ratio(UNSYNCED, 0.93)]),
+    figure("broker CPU", "µs/record", Lower, Best, &[Ratio(UNSYNCED, 1.2)]),
+];
 const SMALL: &[Figure] = &[
     figure("batches", "per s", Higher, Median, &[Ratio(UNSYNCED, 0.5), Ratio(KAFKA, 1.0)]),
     figure("disk requests", "per batch", Lower, Median, &[Value(0.3)]),

@@ -17,7 +17,7 @@ use crate::wire::BATCH_64K;
 use std::process::Command;
 use std::time::Duration;
 
-const RECORDS: u64 = 1_000_000;
+pub const RECORDS: u64 = 1_000_000;
 const RECORD_BYTES: u64 = 1000;
 /// The data produced for a consumer. It includes the load's warm-up, but possibly not its last requests.
 const BYTES: u64 = RECORDS * RECORD_BYTES / 10 * 12;
@@ -71,34 +71,46 @@ const fn figures(broker: &'static [Bound]) -> [Figure; 3] {
 
 fn produce_by_tool(bench: &mut Bench, peer: &Peer, batch_bytes: usize) -> Result<Vec<f64>> {
     let settings = [&format!("batch.size={batch_bytes}"), "acks=all", "enable.idempotence=false"];
-    producer_performance(bench, peer, (1, RECORD_BYTES), &settings)
+    let jars = bench.jars()?;
+    bench.with_topic(peer, BYTES, 1, &[], |topic| {
+        producer_performance(&jars, peer, (topic, 1), (RECORDS, RECORD_BYTES), &settings)
+    })
 }
 
-/// The records per second of a producer with default settings, which is idempotent and asks for `acks=all`.
-pub fn produce_with_defaults(bench: &mut Bench, peer: &Peer, partitions: usize, record_bytes: u64) -> Result<Vec<f64>> {
-    Ok(vec![producer_performance(bench, peer, (partitions, record_bytes), &[])?[0]])
-}
-
-fn producer_performance(
+/// The records per second of a producer with default settings, which is idempotent and asks for `acks=all`, and the broker's CPU time.
+pub fn produce_with_defaults(
     bench: &mut Bench,
     peer: &Peer,
-    (partitions, record_bytes): (usize, u64),
-    settings: &[&str],
+    partitions: usize,
+    record_bytes: u64,
+    records: u64,
 ) -> Result<Vec<f64>> {
     let jars = bench.jars()?;
-    bench.with_topic(peer, BYTES / RECORD_BYTES * record_bytes, partitions, &[], |topic| {
-        let mut command = Command::new("java");
-        command.args(["-cp", &jars, "org.apache.kafka.tools.ProducerPerformance", "--topic", topic]);
-        command.args(["--num-records", &RECORDS.to_string(), "--record-size", &record_bytes.to_string()]);
-        command.args(["--throughput", "-1", "--producer-props"]);
-        command.arg(format!("bootstrap.servers={}", peer.address)).args(settings);
-        let ran = run(peer, command)?;
-        let there = Admin::connect(peer.address)?.log_ends(topic, partitions)?;
-        match there == RECORDS {
-            true => ran.figures(|line| between(line, &format!("{RECORDS} records sent, "), " records/sec")),
-            false => Err(format!("{RECORDS} records were sent, but the log has {there}").into()),
-        }
-    })
+    let figures = bench.with_topic(peer, records * record_bytes / 10 * 12, partitions, &[], |topic| {
+        producer_performance(&jars, peer, (topic, partitions), (records, record_bytes), &[])
+    })?;
+    Ok(vec![figures[0], figures[2]])
+}
+
+/// The records per second, and the CPU time of client and broker for each.
+pub fn producer_performance(
+    jars: &str,
+    peer: &Peer,
+    (topic, partitions): (&str, usize),
+    (records, record_bytes): (u64, u64),
+    settings: &[&str],
+) -> Result<Vec<f64>> {
+    let mut command = Command::new("java");
+    command.args(["-cp", jars, "org.apache.kafka.tools.ProducerPerformance", "--topic", topic]);
+    command.args(["--num-records", &records.to_string(), "--record-size", &record_bytes.to_string()]);
+    command.args(["--throughput", "-1", "--producer-props"]);
+    command.arg(format!("bootstrap.servers={}", peer.address)).args(settings);
+    let ran = run(peer, command)?;
+    let there = Admin::connect(peer.address)?.log_ends(topic, partitions)?;
+    match there == records {
+        true => ran.figures(records, |line| between(line, &format!("{records} records sent, "), " records/sec")),
+        false => Err(format!("{records} records were sent, but the log has {there}").into()),
+    }
 }
 
 fn between<'a>(line: &'a str, before: &str, behind: &str) -> Option<&'a str> {
@@ -131,7 +143,7 @@ fn consume(
         }
         let mut command = Command::new("java");
         command.args(["-cp", &jars]).args(client(peer, topic));
-        run(peer, command)?.figures(rate)
+        run(peer, command)?.figures(RECORDS, rate)
     })
 }
 
@@ -144,10 +156,10 @@ struct ClientRun {
 
 impl ClientRun {
     /// Takes the rate from the last line that contains one.
-    fn figures(&self, rate: impl Fn(&str) -> Option<&str>) -> Result<Vec<f64>> {
+    fn figures(&self, records: u64, rate: impl Fn(&str) -> Option<&str>) -> Result<Vec<f64>> {
         let rate = self.output.lines().rev().find_map(rate);
         let rate = rate.ok_or_else(|| format!("the client printed no rate: {}", self.output))?;
-        let each = |time: Duration| time.as_secs_f64() * 1e6 / RECORDS as f64;
+        let each = |time: Duration| time.as_secs_f64() * 1e6 / records as f64;
         Ok(vec![rate.parse()?, each(self.client_time), each(self.broker_time)])
     }
 }

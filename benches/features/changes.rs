@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 const FEW: usize = 10;
 const CHANGES: usize = 200;
 /// Everybody may do everything, unless a resource has ACLs. So each request is checked against them.
-const AUTHORIZER: [&str; 2] = [
+pub const AUTHORIZER: [&str; 2] = [
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "allow.everyone.if.no.acl.found=true",
 ];
@@ -91,7 +91,7 @@ fn change_topic(_: &Broker, client: &mut Client, name: &str) -> Result<()> {
     check("DeleteTopics", client.call(&request, 5)?.responses[0].error_code, 0)
 }
 
-fn create_acls(client: &mut Client, topics: &[String]) -> Result<()> {
+pub fn create_acls(client: &mut Client, topics: &[String]) -> Result<()> {
     let [resource, pattern, operation, permission] = ACL_CODES;
     let creation = |topic: &String| {
         AclCreation::default()

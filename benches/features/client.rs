@@ -5,8 +5,10 @@ use bytes::Bytes;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, FindCoordinatorRequest, ListOffsetsRequest, RequestHeader, ResponseHeader, TopicName,
+    BrokerId, CreateTopicsRequest, FindCoordinatorRequest, ListOffsetsRequest, ProduceRequest, RequestHeader,
+    ResponseHeader, TopicName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 use std::io::{Read, Write};
@@ -28,13 +30,43 @@ impl Client {
     }
 
     pub fn call<R: Request>(&mut self, request: &R, version: i16) -> Result<R::Response> {
-        let mut frame = vec![0; 4];
-        let header = RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
-        header.encode(&mut frame, R::header_version(version))?;
-        request.encode(&mut frame, version)?;
-        let mut length = u32::try_from(frame.len() - 4)?.to_be_bytes();
-        frame[..4].copy_from_slice(&length);
-        self.0.write_all(&frame)?;
+        self.0.write_all(&frame(request, version)?)?;
+        self.receive::<R>(version)
+    }
+
+    /// Sends a hundred requests at a time.
+    pub fn call_all<R: Request>(&mut self, requests: &[R], version: i16) -> Result<Vec<R::Response>> {
+        let mut responses = Vec::new();
+        for some in requests.chunks(100) {
+            some.iter().try_for_each(|request| -> Result<()> { Ok(self.0.write_all(&frame(request, version)?)?) })?;
+            for _ in some {
+                responses.push(self.receive::<R>(version)?);
+            }
+        }
+        Ok(responses)
+    }
+
+    /// Sends a batch to the first partition so often, with `depth` requests in flight.
+    pub fn produce(&mut self, topic: &str, batch: &Bytes, count: usize, depth: usize) -> Result<()> {
+        let partition = PartitionProduceData::default().with_records(Some(batch.clone()));
+        let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![partition]);
+        let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(60_000).with_topic_data(vec![data]);
+        let frame = frame(&request, 9)?;
+        for step in 0..count + depth {
+            if step >= depth {
+                let response = self.receive::<ProduceRequest>(9)?;
+                let answer = &response.responses[0].partition_responses[0];
+                check("Produce", (answer.error_code, answer.error_message.as_deref()), (0, None))?;
+            }
+            if step < count {
+                self.0.write_all(&frame)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn receive<R: Request>(&mut self, version: i16) -> Result<R::Response> {
+        let mut length = [0; 4];
         self.0.read_exact(&mut length)?;
         let mut response = vec![0; u32::from_be_bytes(length) as usize];
         self.0.read_exact(&mut response)?;
@@ -88,6 +120,16 @@ impl Client {
             .map(|partition| partition.offset)
             .sum())
     }
+}
+
+fn frame<R: Request>(request: &R, version: i16) -> Result<Vec<u8>> {
+    let mut frame = vec![0; 4];
+    let header = RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
+    header.encode(&mut frame, R::header_version(version))?;
+    request.encode(&mut frame, version)?;
+    let length = u32::try_from(frame.len() - 4)?.to_be_bytes();
+    frame[..4].copy_from_slice(&length);
+    Ok(frame)
 }
 
 pub fn text(text: &str) -> StrBytes {

@@ -6,18 +6,24 @@
 mod broker;
 mod changes;
 mod client;
+mod contracts;
+mod files;
+mod floors;
 mod monitoring;
+mod overviews;
 mod records;
+mod relay;
 
 use broker::Cost;
 use clap::Parser;
 use std::path::PathBuf;
+use std::time::Duration;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 type AddRows = fn(&mut Bench) -> Result<()>;
 
 /// Each group of rows starts its own brokers.
-const GROUPS: [(&str, AddRows); 7] = [
+const GROUPS: [(&str, AddRows); 13] = [
     ("lag", monitoring::lag),
     ("lists", monitoring::lists),
     ("changes", changes::beside_many),
@@ -25,6 +31,12 @@ const GROUPS: [(&str, AddRows); 7] = [
     ("produce", records::produce),
     ("read", records::read),
     ("redrive", records::redrive),
+    ("contracts", contracts::checks),
+    ("http", contracts::http),
+    ("overviews", overviews::on_one_node),
+    ("cluster", overviews::on_three_nodes),
+    ("distant", overviews::from_afar),
+    ("copies", files::copies),
 ];
 
 #[derive(Parser)]
@@ -83,13 +95,23 @@ impl Bench {
     fn compare(
         &mut self,
         comparison: &Comparison<'_>,
+        feature: impl FnMut() -> Result<Cost>,
+        floor: impl FnMut() -> Result<Cost>,
+    ) -> Result<()> {
+        self.compare_by(|cost| cost.cpu, comparison, feature, floor)
+    }
+
+    fn compare_by(
+        &mut self,
+        time: fn(&Cost) -> Duration,
+        comparison: &Comparison<'_>,
         mut feature: impl FnMut() -> Result<Cost>,
         mut floor: impl FnMut() -> Result<Cost>,
     ) -> Result<()> {
         let rounds = (0..self.options.rounds).map(|_| Ok([feature()?, floor()?])).collect::<Result<Vec<_>>>()?;
-        let best = |side: usize| rounds.iter().map(|costs| costs[side]).min_by_key(|cost| cost.cpu).ok_or("no round");
+        let best = |side: usize| rounds.iter().map(|costs| costs[side]).min_by_key(time).ok_or("no round");
         let costs = [best(0)?, best(1)?];
-        self.add(comparison, costs.map(|cost| cost.cpu.as_secs_f64() * 1e3), "ms", costs[0].requests);
+        self.add(comparison, costs.map(|cost| time(&cost).as_secs_f64() * 1e3), "ms", costs[0].requests);
         Ok(())
     }
 
