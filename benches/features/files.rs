@@ -23,7 +23,7 @@ pub fn copies(bench: &mut Bench) -> Result<()> {
     let comparison =
         Comparison { feature: "start and stop of `klamm dev`, as in fixtures", floor: "`klamm --version`", aim: AIM };
     bench.compare(&comparison, start, || run(&["--version"]))?;
-    let comparison = Comparison { feature: "the same with three nodes", floor: "three single brokers", aim: AIM };
+    let comparison = Comparison { feature: "`klamm dev` with three nodes", floor: "three single brokers", aim: AIM };
     let three = || {
         broker
             .measure(|| (0..3).try_for_each(|_| broker.command(&["dev", "--topics", "orders:3", "--exit-with-stdin"])))
