@@ -65,9 +65,8 @@ fn follow_the_guide(count: usize) {
     drop(running);
 
     let listeners = [(); 3].map(|()| reserve_address());
-    let start = |node: Node, at: usize| {
-        node.with_toml(&block("toml").replace("localhost:8082", &listeners[at])).env("GITHUB_SECRET", "sesame").start()
-    };
+    let start =
+        |node: Node, at: usize| node.with_toml(&block("toml").replace("localhost:8082", &listeners[at])).start();
     let cluster = Cluster::combined();
     let nodes: Vec<Broker> = match count {
         1 => vec![start(Node::new(1), 0)],
@@ -158,8 +157,9 @@ fn syslog_ng_ships_a_file_in_batches_of_lines() {
     shell.write(
         "configuration",
         format!(
-            "@version: current\nlog {{ source {{ file(\"{}/input\" flags(no-parse)); }}; flags(flow-control); destination {{\n\
-             http(url(\"{url}?split=lines\") method(\"POST\") batch-lines(100) batch-timeout(100) body(\"$(format-json MESSAGE)\")); }}; }};",
+            "@version: current\nlog {{ source {{ file(\"{}/input\" flags(no-parse)); }}; destination {{\n\
+             http(url(\"{url}?split=lines\") method(\"POST\") batch-lines(100) batch-timeout(100) body(\"$(format-json MESSAGE)\")); }};\n\
+             flags(flow-control); }};",
             folder.display()
         ),
     );
@@ -194,15 +194,15 @@ fn alertmanager_delivers_an_alert_with_its_group_as_the_key() {
     let route = json!({"receiver": "klamm", "group_by": ["alertname"], "group_wait": "0s"});
     shell.write("alertmanager.yml", json!({"route": route, "receivers": [receiver]}).to_string());
     let address = reserve_address();
-    let mut sender = Command::new(root.join("usr/bin/prometheus-alertmanager"));
-    sender.args([
-        "--config.file=alertmanager.yml",
-        "--storage.path=data",
-        "--cluster.listen-address=",
-        "--web.listen-address",
-        &address,
-    ]);
-    let _sender = Process::start(sender.current_dir(shell.home.path()), open_log(&shell.home.path().join("log")));
+    // Debian's program has the path of its templates built in, so its copy gets a relative one of the same length.
+    let (program, root) = ("usr/bin/prometheus-alertmanager", root.display());
+    shell.output(&format!(
+        "LC_ALL=C sed 's|/usr/share/prometheus|usr//share/prometheus|g' '{root}/{program}' > sender; chmod +x sender; ln -s '{root}/usr' ."
+    ));
+    let mut sender = Command::new(shell.home.path().join("sender"));
+    sender.args(["--config.file=alertmanager.yml", "--storage.path=data", "--cluster.listen-address="]);
+    sender.args(["--web.listen-address", &address]).current_dir(shell.home.path());
+    let _sender = Process::start(&mut sender, open_log(&shell.home.path().join("log")));
     let alert = format!(r#"curl -sf {address}/api/v2/alerts --json '[{{"labels": {{"alertname": "DiskFull"}}}}]'"#);
     wait_until("Alertmanager takes the alert", || shell.run(&alert).succeeded);
     wait_until("the alert is stored", || {

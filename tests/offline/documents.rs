@@ -115,7 +115,7 @@ const NOT_SETTINGS: &[&str] = &[
 ];
 
 /// Extensions of file names.
-const FILE_ENDINGS: &[&str] = &["crt", "log", "md", "pem", "py", "rs", "toml", "txt", "xml", "yaml", "yml"];
+const FILE_ENDINGS: &[&str] = &["crt", "json", "log", "md", "pem", "py", "rs", "toml", "txt", "xml", "yaml", "yml"];
 
 /// Programs of other projects, whose flags are not checked.
 const OTHER_PROGRAMS: &[&str] = &[

@@ -69,8 +69,7 @@ pub(super) enum Command {
         consent: Consent,
     },
     /// Change the settings of a topic.
-    #[command(after_help = "Examples:\n  klamm topic alter orders retention.ms=1d max.message.bytes=
-  klamm topic alter orders value.validation=content validation.action=report")]
+    #[command(after_help = "Example:\n  klamm topic alter orders retention.ms=1d max.message.bytes=")]
     #[command(visible_alias = "set", aliases = ["edit", "alter-config"])]
     Alter {
         /// Topic to change.
