@@ -180,7 +180,8 @@ fn no_bad_record_is_stored_and_no_good_one_refused_or_lost_under_kills_and_chang
 
 #[test]
 fn while_the_schemas_are_unavailable_good_records_pass_and_others_can_be_retried() {
-    let cluster = Cluster::combined().on_all(COMBINED_SETTINGS);
+    // The registry then accepts a topic with one replica.
+    let cluster = Cluster::combined().on_all(COMBINED_SETTINGS).on_all(["offsets.topic.replication.factor=1"]);
     let doors = [(); 3].map(|()| Doors::reserve());
     let mut nodes = concurrently([0, 1, 2], |at: usize| doors[at].on(cluster.node(at as i32 + 1)).start());
     let mut client = nodes[0].client();
