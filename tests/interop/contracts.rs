@@ -17,6 +17,16 @@ use std::time::Duration;
 const GUIDE: &str = include_str!("../../docs/guide/contracts.md");
 const TIMEOUT: Duration = Duration::from_secs(300);
 
+/// Dropping it kills the program.
+struct Sender(Process);
+
+impl Drop for Sender {
+    fn drop(&mut self) {
+        // It may have ended by itself.
+        let _ = self.0.end(|| {});
+    }
+}
+
 /// The first block of the guide in this language.
 fn block(language: &str) -> &'static str {
     GUIDE.split(&format!("```{language}\n")).nth(1).unwrap().split("```").next().unwrap()
@@ -178,7 +188,7 @@ fn syslog_ng_ships_a_file_in_batches_of_lines() {
     {
         sender.arg(option).arg(folder.join(file));
     }
-    let _sender = Process::start(&mut sender, open_log(&folder.join("log")));
+    let _sender = Sender(Process::start(&mut sender, open_log(&folder.join("log"))));
     let stored = || shell.output("klamm consume events --exit");
     wait_until("all lines are stored", || stored().lines().count() >= 1000);
     let message =
@@ -202,7 +212,7 @@ fn alertmanager_delivers_an_alert_with_its_group_as_the_key() {
     let mut sender = Command::new(shell.home.path().join("sender"));
     sender.args(["--config.file=alertmanager.yml", "--storage.path=data", "--cluster.listen-address="]);
     sender.args(["--web.listen-address", &address]).current_dir(shell.home.path());
-    let _sender = Process::start(&mut sender, open_log(&shell.home.path().join("log")));
+    let _sender = Sender(Process::start(&mut sender, open_log(&shell.home.path().join("log"))));
     let alert = format!(r#"curl -sf {address}/api/v2/alerts --json '[{{"labels": {{"alertname": "DiskFull"}}}}]'"#);
     wait_until("Alertmanager takes the alert", || shell.run(&alert).succeeded);
     wait_until("the alert is stored", || {
