@@ -16,7 +16,7 @@ use std::io::Read;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Before and after unpacking.
+/// The size limit of a body, both before and after unpacking.
 pub(super) const BODY_BYTES_MAX: usize = 16 << 20;
 /// A worker handles a body of up to this size itself, as it does a batch.
 const WORKER_BYTES_MAX: usize = 16 << 10;
@@ -24,7 +24,7 @@ const WORKER_BYTES_MAX: usize = 16 << 10;
 const RESERVED_BYTES_MAX: usize = 1 << 20;
 /// The most that one byte of gzip unpacks to.
 const GZIP_RATIO_MAX: usize = 1032;
-/// The unpacked body, the batches and the Produce request.
+/// The records are in memory three times: as the body, as batches, and as a Produce request.
 const COPIES: usize = 3;
 
 /// The budgets of a listener. A permit is one KiB.

@@ -29,13 +29,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// From the end of the body. GitHub waits for ten seconds.
+/// The time limit of a write, counted from the end of its body. GitHub gives up after ten seconds.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(8);
-/// For one attempt, so that there is time for another at a new leader.
+/// The time limit of one attempt. It leaves time to retry at a new leader.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 /// A sender that is over its quota for longer gets an error. Some never retry.
 const QUOTA_WAIT_MAX: Duration = Duration::from_secs(2);
-/// Beyond this, the IDs of all topics are forgotten, and with them those of deleted topics.
+/// The pool is emptied when it has more topics, so that deleted ones do not pile up.
 const POOLED_TOPICS_MAX: usize = 10_000;
 
 /// What the requests of a listener share for writing.
@@ -52,11 +52,11 @@ pub(super) struct Write<'a> {
     pub(super) client: Client,
     pub(super) topic: Arc<Topic>,
     config: Arc<LogConfig>,
-    /// For each record.
+    /// The headers that each record gets.
     headers: Vec<(&'static str, HeaderValue)>,
 }
 
-/// The response, as of Confluent's REST Proxy.
+/// The response, in the format of Confluent's REST Proxy.
 #[derive(Serialize)]
 struct Receipt<'a> {
     offsets: Vec<Outcome<'a>>,
@@ -219,7 +219,7 @@ impl<'a> Write<'a> {
         Ok(places)
     }
 
-    /// The next one in turn that has a leader.
+    /// Chooses a partition with a leader for the records that have no key.
     fn keyless_partition(&self, producers: &Producers) -> i32 {
         let (partitions, turn) = (&self.topic.partitions, producers.turn.fetch_add(1, Ordering::Relaxed));
         // A hash, so that requests which alternate between topics still reach all partitions of each.

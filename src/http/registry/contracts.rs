@@ -41,7 +41,7 @@ struct Compiled {
     contract: Arc<TopicContract>,
 }
 
-/// For the key and for the value, if they are checked.
+/// The rules for keys and for values; `None` for a part that is not checked.
 #[derive(Debug)]
 struct TopicRules([Option<SubjectRules>; 2]);
 
